@@ -509,9 +509,9 @@ impl Session {
     }
 
     /// Writes the logs of the stack's providers until the session ends, if `TF_LOG` asks for them.
-    pub(crate) async fn follow_provider_log(&self, stack: &StackName) -> Outcome {
+    pub(crate) async fn follow_provider_log(&self, stack: &StackName) {
         let start = || LogFollower::start(Some(&self.client), stack);
-        self.provider_log.get_or_try_init(start).await.map(drop)
+        self.provider_log.get_or_init(start).await;
     }
 
     /// Shuts down the embedded member, if any, after its running actions have finished.

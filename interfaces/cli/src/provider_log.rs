@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
 
@@ -14,7 +14,6 @@ use serde_json::{Map, Value};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use crate::exit::{Failure, Outcome};
 use crate::output;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -52,22 +51,11 @@ pub(crate) struct LogFollower {
 impl LogFollower {
     /// Turns the logs of `stack` on, if `TF_LOG` asks for them. Without a `client`, reads the plugins of
     /// this process.
-    pub(crate) async fn start(client: Option<&Client>, stack: &StackName) -> Outcome<Option<Self>> {
-        let Some(settings) = SETTINGS.get() else {
-            return Ok(None);
-        };
-        let out: Box<dyn Write + Send> = match &settings.path {
+    pub(crate) async fn start(client: Option<&Client>, stack: &StackName) -> Option<Self> {
+        let settings = SETTINGS.get()?;
+        let out: Box<dyn Write + Send> = match settings.path.as_deref().and_then(open) {
+            Some(file) => Box::new(file),
             None => Box::new(io::stderr()),
-            Some(path) => {
-                let file = File::options()
-                    .create(true)
-                    .append(true)
-                    .mode(0o600)
-                    .open(path);
-                Box::new(file.map_err(|error| {
-                    Failure::new(format!("TF_LOG_PATH {}: {error}", path.display()))
-                })?)
-            }
         };
         let request = v1::ProviderLogsRequest {
             namespace: stack.namespace.clone(),
@@ -84,10 +72,10 @@ impl LogFollower {
         };
         copier.copy().await;
         let (stop, stopped) = oneshot::channel();
-        Ok(Some(Self {
+        Some(Self {
             stop,
             task: tokio::spawn(copier.run(stopped)),
-        }))
+        })
     }
 
     /// Copies the remaining lines, and turns the logs off.
@@ -95,6 +83,19 @@ impl LogFollower {
         drop(self.stop);
         let _ = self.task.await;
     }
+}
+
+/// Opens the log file. As in OpenTofu, a failure does not stop the command.
+fn open(path: &Path) -> Option<File> {
+    let mut options = File::options();
+    let file = options.create(true).append(true).mode(0o600).open(path);
+    let warn = |error: &io::Error| {
+        let path = path.display();
+        output::warn(&format!(
+            "cannot open TF_LOG_PATH {path}, so the log goes to standard error: {error}"
+        ));
+    };
+    file.inspect_err(warn).ok()
 }
 
 struct Copier {

@@ -6,6 +6,7 @@
 
 mod complete;
 mod init;
+mod initialized;
 mod key;
 mod last_init;
 mod names;
@@ -28,6 +29,8 @@ use anneal_proto::{link::LinkTag, v1::Stack};
 pub(crate) use self::complete::all_settings;
 pub use self::init::{BackendOptions, has_backend_settings};
 pub(crate) use self::init::{RECORD_FILE, remember};
+pub(crate) use self::initialized::ANY_WORKSPACE;
+pub use self::initialized::{BackendKeys, FormerStack, Initialized};
 pub use self::last_init::LastInit;
 use self::repository::Remote;
 pub(crate) use self::select::workspace_of;

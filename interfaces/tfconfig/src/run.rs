@@ -30,7 +30,7 @@ pub(crate) use self::report::note;
 pub use self::report::report_as_json;
 pub use self::request::{Prepared, RequestOptions, StorableVariables, add_ephemeral_variables};
 pub use self::root::{
-    MissingVariable, backend_digest, identity_tag, missing_variables, shared_workspace_records,
+    MissingVariable, backend_digest, backend_keys, missing_variables, shared_workspace_records,
     state_location, workspaces,
 };
 pub use self::saved::{origin_of_plan, origin_of_stack, relocate_plan};
@@ -122,7 +122,10 @@ pub fn execute(invocation: &Invocation, task: &Task) -> Status {
 pub fn prepare(invocation: &Invocation, options: &RequestOptions<'_>) -> Option<Prepared> {
     evaluate(invocation, || {
         let (original, mut diagnostics) = (env::current_dir(), Diagnostics::new());
-        let prepared = enter(invocation).and_then(|session| {
+        let prepared = enter(invocation).and_then(|mut session| {
+            if let Some(workspace) = options.workspace {
+                workspace.clone_into(&mut session.identity.workspace);
+            }
             let prepared = request::prepare(&session, options, &mut diagnostics)?;
             original.and_then(env::set_current_dir).map_err(|error| {
                 Diagnostic::error(format!("cannot return to the working directory: {error}"))

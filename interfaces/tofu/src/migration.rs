@@ -5,7 +5,7 @@
 //! another environment. As in OpenTofu, the user confirms a change with `init -reconfigure`.
 //!
 //! Scripts pass `-migrate-state` or `-force-copy` to every `init`, where the flags do nothing unless
-//! the backend has changed. They then move the stack of the last `init` to the new backend. Anneal
+//! the backend has changed. They then move the stacks of the last `init` to the new backend. Anneal
 //! cannot copy a state of Terraform, so the flags are refused if no such stack exists.
 
 use std::fs;
@@ -21,9 +21,6 @@ use crate::workspace::{failed, write};
 
 /// The file in the data directory that names the backend of the last `init`.
 const RECORD: &str = "anneal-initialized";
-
-/// The file in the data directory with the identity tag that the last `init` selected.
-const IDENTITY_RECORD: &str = "anneal-initialized-identity";
 
 /// The content of [`RECORD`] for a configuration without a `backend` block.
 const NO_BACKEND: &str = "none";
@@ -52,53 +49,24 @@ pub fn check(program: Program, backend: Option<String>) -> Outcome {
 /// Records that a successful `init` has selected `backend`. Fails if the flags do not allow a change
 /// to `backend`.
 pub fn conclude(program: Program, init: &Init, backend: Option<&str>) -> Outcome {
-    record(program, backend.unwrap_or(NO_BACKEND), init).or_else(|failure| {
-        let marked = LastInit::Failed.write(&data_dir());
-        marked.map_err(|error| Failure::new(error.summary.to_string()))?;
-        Err(failure)
-    })
+    record(program, backend.unwrap_or(NO_BACKEND), init).map_err(abort)
 }
 
-/// The backend and the stack that the last `init` selected.
-pub struct Departure {
-    backend: String,
-    /// The identity tag of the stack.
-    pub identity: String,
+/// Records that the stacks have moved to `backend`.
+pub fn finish(backend: Option<&str>) -> Outcome {
+    write(&data_dir().join(RECORD), backend.unwrap_or(NO_BACKEND))
 }
 
-impl Departure {
-    /// Returns `None` unless `init` asks to migrate, and has selected another `backend`.
-    pub fn find(init: &Init, backend: Option<&str>) -> Outcome<Option<Self>> {
-        let previous =
-            read_record()?.filter(|it| init.migrate_state && it != backend.unwrap_or(NO_BACKEND));
-        let records = previous.zip(read(IDENTITY_RECORD)?);
-        Ok(records.map(|(backend, identity)| Self { backend, identity }))
+/// Keeps other commands from using a backend until an `init` succeeds, and returns `failure`.
+pub fn abort(failure: Failure) -> Failure {
+    match LastInit::Failed.write(&data_dir()) {
+        Ok(()) => failure,
+        Err(error) => Failure::new(error.summary.to_string()),
     }
-
-    /// Lets commands use `backend`, while the stack is being moved there.
-    pub fn begin(&self, backend: Option<&str>) -> Outcome {
-        write(&data_dir().join(RECORD), backend.unwrap_or(NO_BACKEND))
-    }
-
-    /// Restores the records after a failed move, so that the same `init` can be repeated.
-    pub fn cancel(&self) -> Outcome {
-        write(&data_dir().join(RECORD), &self.backend)?;
-        let marked = LastInit::Failed.write(&data_dir());
-        marked.map_err(|error| Failure::new(error.summary.to_string()))
-    }
-}
-
-/// Records the `identity` tag that a successful `init` has selected.
-pub fn record_identity(identity: &str) -> Outcome {
-    write(&data_dir().join(IDENTITY_RECORD), identity)
 }
 
 fn read_record() -> Outcome<Option<String>> {
-    read(RECORD)
-}
-
-fn read(name: &str) -> Outcome<Option<String>> {
-    let path = data_dir().join(name);
+    let path = data_dir().join(RECORD);
     match fs::read_to_string(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         read => read

@@ -9,12 +9,13 @@ use std::ffi::OsString;
 
 use anneal_output::exit::{Failure, Outcome};
 
-use self::flags::{Flags, boolean, split};
+pub(crate) use self::flags::split;
+use self::flags::{Flags, boolean};
 use crate::command::{
     Edit, EditAction, Fmt, ForceUnlock, Inspect, Output, Shown, VariableOption, Workspace,
 };
 use crate::help::is_command;
-use crate::{Command, Invocation, Mode, Program};
+use crate::{Command, Invocation, Mode, Program, hand_over};
 
 /// Looks up an environment variable.
 type Environment<'a> = &'a dyn Fn(&str) -> Option<OsString>;
@@ -71,7 +72,7 @@ pub fn parse(
     if wants_help && (name.is_empty() || GROUPS.contains(&name.as_str())) {
         return Ok(invocation);
     }
-    if crate::hand_over::COMMANDS.contains(&name.as_str()) {
+    if hand_over::COMMANDS.contains(&name.as_str()) || setting(hand_over::PREPARES_TEST).is_some() {
         invocation.command = Command::HandOver(name);
         return Ok(invocation);
     }

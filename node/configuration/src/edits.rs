@@ -1,7 +1,8 @@
-//! Plans the edits of a state that need only the stored stack: `state mv`, `state rm`, `taint` and
-//! `untaint`. They load no file, need no variable, and start no provider.
+//! Plans the edits of a state that need only the stored stack: `state mv`, `state rm`, `taint`,
+//! `untaint` and `init -migrate-state`. They load no file, need no variable, and start no provider.
 
 mod addresses;
+mod backend;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write as _};
@@ -23,6 +24,7 @@ use crate::outputs::constant_outputs;
 use crate::problems::{Failure, to_problems};
 use crate::publishing;
 use crate::record::{self, Record};
+use crate::run::missing_key;
 use crate::stored::{Stored, is_tainted};
 
 /// The edit that a request asks for.
@@ -36,6 +38,7 @@ pub(crate) enum StoredEdit {
     Forget(Vec<Target>),
     /// Taints (`true`) or untaints an instance.
     Taint(InstanceAddress, bool),
+    ChangeBackend,
 }
 
 impl Edit {
@@ -73,6 +76,7 @@ impl Edit {
             (Kind::Move, 1) => Self::Stored(StoredEdit::Move(parse(address)?, parse(argument)?)),
             (Kind::Taint, 1) => Self::Stored(StoredEdit::Taint(managed(address)?, true)),
             (Kind::Untaint, 1) => Self::Stored(StoredEdit::Taint(managed(address)?, false)),
+            (Kind::ChangeBackend, 1) => Self::Stored(StoredEdit::ChangeBackend),
             _ => {
                 let summary = "`state_edits` must hold one known edit, or only removals";
                 return Err(Diagnostic::error(summary));
@@ -124,10 +128,22 @@ pub(crate) fn plan(
         let summary = "a plan that only edits the state has no form in Terraform's JSON";
         return Err(Diagnostic::error(summary).into());
     }
-    publishing::check_edit(request)?;
+    if configuration.requires_encryption && !request.seals.is_on() {
+        return Err(missing_key().into());
+    }
     let no_stack = StoredStack::default();
     let stored = Stored::new(request.stack.unwrap_or(&no_stack));
     let (steps, mut planned) = steps(&stored, edit)?;
+    let (mut summary, text);
+    if matches!(edit, StoredEdit::ChangeBackend) {
+        let change = backend::plan(request, configuration)?;
+        (summary, text) = (change.summary, change.text);
+        planned.parameters = Some(change.parameters);
+        record.run.overwritten = change.overwritten;
+    } else {
+        publishing::check_edit(request)?;
+        (summary, text) = (summarize(&steps), document(&steps, stored.stack));
+    }
     let leaving = steps.iter().filter(|_| planned.taint.is_none());
     let leaving: BTreeSet<&str> = leaving.map(|step| &*step.instance.name).collect();
     planned.constant_outputs = constant_outputs(&stored, &leaving);
@@ -142,15 +158,14 @@ pub(crate) fn plan(
     if let Some(reviewed) = &reviewed {
         record.check(reviewed)?;
     }
-    let record = if steps.is_empty() {
-        Vec::new()
-    } else {
+    let record = if summary.has_changes {
         check_imports_are_finished(&stored)?;
         record.encode()
+    } else {
+        Vec::new()
     };
-    let mut summary = summary(&steps);
     summary.plan_id = match request.purpose {
-        Purpose::Preview if steps.is_empty() => String::new(),
+        Purpose::Preview if record.is_empty() => String::new(),
         Purpose::Preview => id_of(&record),
         Purpose::Apply { record } => id_of(record),
     };
@@ -169,7 +184,7 @@ pub(crate) fn plan(
         replaces_files: false,
         summary,
         resources: steps.iter().map(Step::resource).collect(),
-        document: document(&steps, stored.stack).into(),
+        document: text.into(),
         record,
         edit: Some(planned),
         reusable: None,
@@ -192,6 +207,7 @@ fn steps<'a>(
         });
     };
     match edit {
+        StoredEdit::ChangeBackend => {}
         StoredEdit::Forget(targets) => {
             for (address, instance) in objects.selected(targets) {
                 if instance.is_deletion_unknown {
@@ -305,7 +321,7 @@ pub(crate) fn postponed(stored: &Stored<'_>) -> BTreeSet<u64> {
     obsolete.map(|instance| instance.id).collect()
 }
 
-fn summary(steps: &[Step<'_>]) -> v1::PreviewSummary {
+fn summarize(steps: &[Step<'_>]) -> v1::PreviewSummary {
     let Some(first) = steps.first() else {
         let warning = Diagnostic::warning("no object in the state has this address");
         return v1::PreviewSummary {

@@ -4,8 +4,7 @@ mod backend;
 mod objects;
 
 use anneal_backend::Backend;
-use anneal_hcl_config::Config;
-use anneal_hcl_plan::Plan;
+use anneal_hcl_plan::ResourceChange;
 use anneal_hcl_syntax::Diagnostic;
 use anneal_planner::configuration::ConfigurationRequest;
 use anneal_planner::configuration::publication::{Destination, digest};
@@ -40,7 +39,7 @@ impl Publishing {
     pub(crate) fn of(
         request: &ConfigurationRequest<'_>,
         settings: &v1::Configuration,
-        config: &Config,
+        has_encryption_block: bool,
     ) -> Result<Self, Diagnostic> {
         let before = request
             .stack
@@ -61,7 +60,7 @@ impl Publishing {
                 overwritten_serial: None,
             });
         }
-        if config.root().module.encryption.is_some() {
+        if has_encryption_block {
             return Err(refuse(
                 "the configuration has an `encryption` block, and Anneal would write plain text",
             ));
@@ -102,11 +101,11 @@ impl Publishing {
     }
 
     /// Reads the backend, and fails unless the stack may publish there. Returns the digest of
-    /// Terraform's state, if applying `plan` newly permits the stack to overwrite that state.
+    /// Terraform's state, if the plan with `changes` newly permits the stack to overwrite that state.
     pub(crate) fn check_backend(
         &mut self,
         request: &ConfigurationRequest<'_>,
-        plan: &Plan,
+        changes: &[ResourceChange],
     ) -> Result<Option<String>, Diagnostic> {
         let Some(after) = &mut self.after else {
             return Ok(None);
@@ -115,7 +114,7 @@ impl Publishing {
         if !self.starts {
             return check.continued().map(|()| None);
         }
-        let state = check.started(plan, self.mode == Mode::Resume)?;
+        let state = check.started(changes, self.mode == Mode::Resume)?;
         self.overwritten_serial = state.as_ref().map(|state| state.serial);
         after.replaces = state.map(|state| digest(&state.bytes));
         Ok(after.replaces.clone())

@@ -36,6 +36,7 @@ use anneal_terraform::FileAccess;
 use serde_json::Value as Json;
 
 use self::changes::Changes;
+pub(crate) use self::encryption::missing_key;
 use self::incremental::Skipped;
 use crate::applied::Applied;
 use crate::data_sources::{self, Recorder, Results};
@@ -133,7 +134,8 @@ impl Run<'_> {
             let checked = record.plan.check_inputs(&reviewed.plan);
             checked.map_err(SubmitError::from)?;
         }
-        let mut publishing = Publishing::of(self.request, self.configuration, &loaded.config)?;
+        let encrypts = loaded.config.root().module.encryption.is_some();
+        let mut publishing = Publishing::of(self.request, self.configuration, encrypts)?;
         let ephemeral = late::ephemeral_variables(&loaded);
         record.set_ephemeral_variables(&ephemeral, reviewed)?;
 
@@ -208,7 +210,7 @@ impl Run<'_> {
         };
         // Planning can take minutes, so a check before it would miss more writes.
         if !self.is_display_only {
-            record.run.overwritten = publishing.check_backend(self.request, &plan)?;
+            record.run.overwritten = publishing.check_backend(self.request, &plan.resources)?;
         }
         diagnostics.extend(unfinished_imports::check_continued(&plan, stored)?);
         let abandoned = relocation::check(&plan, stored, &skipped.providers)?;

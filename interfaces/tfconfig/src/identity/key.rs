@@ -4,12 +4,13 @@ use std::path::Path;
 
 use anneal_hcl_config::backend::{Backend, normalized};
 use anneal_proto::link::NAMED;
+use serde::{Deserialize, Serialize};
 
 use super::repository::Remote;
 use super::{IDENTITY_TAG, Identity, digest, repository_root, terragrunt};
 
 /// Names a Terraform state. Contains no credentials.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub(super) struct StackKey {
     pub(super) scope: Scope,
     /// The backend and the workspace. The first value is readable.
@@ -17,7 +18,7 @@ pub(super) struct StackKey {
 }
 
 /// The place within which [`StackKey::state`] is unique.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub(super) enum Scope {
     /// The settings of a remote backend name the state completely.
     Global,

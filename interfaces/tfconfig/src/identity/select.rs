@@ -51,7 +51,7 @@ pub struct Related {
     /// Whether `--stack` with this name selects the stack for the configuration.
     pub is_selectable: bool,
     /// Whether the directory records that it last applied the stack, with the same backend and
-    /// workspace. Only then is a new stack refused.
+    /// workspace, or selected it before a `backend` block was added or removed. Only then is a new stack refused.
     pub is_recorded: bool,
 }
 
@@ -85,7 +85,7 @@ impl StackIdentity {
             ..Default::default()
         };
         let tags = [self.tag(), self.written_tag(), self.source_tag()].into_iter();
-        let tags = tags.chain(self.last_applied.clone());
+        let tags = tags.chain(self.recorded_tags().cloned());
         let names = self.names.iter().chain([&self.legacy_name]);
         [
             ListStacksRequest {
@@ -188,8 +188,12 @@ impl StackIdentity {
         })
     }
 
+    fn recorded_tags(&self) -> impl Iterator<Item = &String> {
+        self.last_applied.iter().chain(&self.former_tags)
+    }
+
     fn relate(&self, stack: &Stack) -> Option<Related> {
-        let is_recorded = (self.last_applied.as_ref()).is_some_and(|tag| stack.tags.contains(tag));
+        let is_recorded = self.recorded_tags().any(|tag| stack.tags.contains(tag));
         let is_selectable = self.is_named(stack);
         (is_recorded || is_selectable || self.has_source(stack)).then(|| Related {
             name: stack.name.clone(),

@@ -14,8 +14,8 @@ use serde_json::Value as Json;
 use super::key::{Scope, StackKey};
 use super::settings::{self, Settings};
 use super::{
-    BACKEND_TAG, DEFAULT_WORKSPACE, IDENTITY_TAG, Identity, SOURCE_TAG, Storage, data_dir, digest,
-    init, terragrunt,
+    BACKEND_TAG, DEFAULT_WORKSPACE, IDENTITY_TAG, Identity, Initialized, SOURCE_TAG, Storage,
+    data_dir, digest, init, terragrunt,
 };
 
 /// The directory that records the last apply of each stack, within the data directory.
@@ -74,6 +74,8 @@ pub struct StackIdentity {
     pub(super) is_local: bool,
     /// The identity tag of the stack that this checkout last applied with this backend and workspace.
     pub(super) last_applied: Option<String>,
+    /// The identity tags from before this checkout's `backend` block was added or removed.
+    pub(super) former_tags: Vec<String>,
     pub storage: Storage,
 }
 
@@ -119,6 +121,9 @@ impl StackIdentity {
             legacy_name: module.stack_name(&module.directory_name()),
             is_local: request.is_local,
             last_applied: None,
+            // `init` reports a damaged record.
+            former_tags: (Initialized::read(request.data_dir).unwrap_or_default())
+                .former_tags(block.is_some(), workspace),
         };
         let records = request.data_dir.join(RECORDS);
         identity.last_applied = last_identity(&records, &identity, &module.directory);
@@ -153,6 +158,10 @@ impl StackIdentity {
     /// Returns a digest of the backend's settings and the workspace.
     pub(crate) fn state_digest(&self) -> String {
         self.written.digest(&Scope::Global, "")
+    }
+
+    pub(super) fn keys(&self) -> [StackKey; 2] {
+        [self.written.clone(), self.resolved.clone()]
     }
 
     /// Returns a file name that is unique to the backend, the workspace and `directory`.

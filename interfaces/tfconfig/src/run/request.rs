@@ -33,6 +33,8 @@ pub struct RequestOptions<'a> {
     pub replace: &'a [String],
     /// The absolute paths of files that the upload must omit: a state to import, and credentials.
     pub private_files: Vec<PathBuf>,
+    /// Replaces the selected workspace.
+    pub workspace: Option<&'a str>,
 }
 
 /// A Terraform configuration that has been loaded from disk, with all the data needed to request a
@@ -85,7 +87,8 @@ pub(super) fn prepare(
         variables: variables.filter_map(|it| encode(it, is_declared)).collect(),
         targets: options.targets.to_vec(),
         destroy: options.is_destroy,
-        requires_encryption: encryption_variable().is_some_and(|it| enforces_encryption(&it.0)),
+        requires_encryption: config.root().module.enforces_encryption
+            || encryption_variable().is_some_and(|it| enforces_encryption(&it.0)),
         ..Default::default()
     };
     let mut files = Vec::new();

@@ -8,7 +8,8 @@ use anneal_proto::v1::Stack;
 use super::{Invocation, enter, evaluate, report};
 use crate::backend::StateLocation;
 use crate::identity::{
-    Choice, DEFAULT_WORKSPACE, state_directory, state_directory_problem, workspace_of,
+    ANY_WORKSPACE, BackendKeys, Choice, DEFAULT_WORKSPACE, state_directory,
+    state_directory_problem, workspace_of,
 };
 
 /// A variable of the root module that has neither a default nor a value.
@@ -92,12 +93,22 @@ pub fn shared_workspace_records(invocation: &Invocation) -> Option<PathBuf> {
     })
 }
 
-/// Returns the identity tag of the configuration's stack, or `None` if the tag is not known yet.
+/// Returns the keys of the stacks in the configuration's backend, or `None` if they are not known yet.
 ///
 /// Blocks, and changes the working directory of the process to the root module.
-pub fn identity_tag(invocation: &Invocation, is_local: bool) -> Option<String> {
+pub fn backend_keys(invocation: &Invocation, is_local: bool) -> Option<BackendKeys> {
     evaluate(invocation, || {
-        Some(enter(invocation).ok()?.identify(is_local).ok()?.tag())
+        let mut session = enter(invocation).ok()?;
+        let [default, other] = [DEFAULT_WORKSPACE, ANY_WORKSPACE].map(|workspace| {
+            session.identity.workspace = workspace.into();
+            session.identify(is_local).ok()
+        });
+        // Some backends have only one workspace.
+        let default = default?;
+        Some(BackendKeys::new(
+            &default,
+            other.as_ref().unwrap_or(&default),
+        ))
     })
 }
 

@@ -61,7 +61,7 @@ pub(super) struct Flags {
 }
 
 /// Returns the name of a flag and its attached value, or `None` if `word` is not a flag.
-pub(super) fn split(word: &str) -> Option<(&str, Option<&str>)> {
+pub(crate) fn split(word: &str) -> Option<(&str, Option<&str>)> {
     let flag = word.strip_prefix("--").or_else(|| word.strip_prefix('-'))?;
     let parts = flag.split_once('=');
     let (name, value) = parts.map_or((flag, None), |(name, value)| (name, Some(value)));

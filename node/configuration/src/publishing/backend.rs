@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use anneal_backend::{Backend, Connection, Environment, Error, LockHolder, State, block_on};
-use anneal_hcl_plan::Plan;
+use anneal_hcl_plan::ResourceChange;
 use anneal_hcl_syntax::Diagnostic;
 use anneal_planner::configuration::publication::{Destination, PublicationRecord, is_own_lock};
 use anneal_planner::configuration::{ConfigurationRequest, Purpose};
@@ -62,7 +62,11 @@ impl<'a> Check<'a> {
 
     /// Checks the backend of a stack that starts or resumes publishing. Returns the state that will
     /// be overwritten, unless the stack has written that state itself.
-    pub(super) fn started(&self, plan: &Plan, resumes: bool) -> Result<Option<State>, Diagnostic> {
+    pub(super) fn started(
+        &self,
+        changes: &[ResourceChange],
+        resumes: bool,
+    ) -> Result<Option<State>, Diagnostic> {
         let found = self.read(false)?;
         let Some(state) = found.state.filter(|_| !found.may_overwrite) else {
             return Ok(None);
@@ -75,7 +79,7 @@ impl<'a> Check<'a> {
             _ => {}
         }
         // An incremental plan lacks some objects. If that plan fails here, a full plan follows.
-        let lost = objects::only_in_state(self.request, plan, &state.bytes);
+        let lost = objects::only_in_state(self.request, changes, &state.bytes);
         // The parser's message could quote a secret.
         let lost = lost.ok_or_else(|| self.unreadable("the state is malformed"))?;
         if lost.is_empty() {

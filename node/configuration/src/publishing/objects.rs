@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
-use anneal_hcl_plan::Plan;
+use anneal_hcl_plan::ResourceChange;
 use anneal_hcl_value::json;
 use anneal_planner::configuration::ConfigurationRequest;
 use anneal_terraform::PortableState;
@@ -33,10 +33,10 @@ impl Object {
 /// if `state` is malformed.
 pub(super) fn only_in_state(
     request: &ConfigurationRequest<'_>,
-    plan: &Plan,
+    changes: &[ResourceChange],
     state: &[u8],
 ) -> Option<Vec<String>> {
-    let imports = (plan.resources.iter()).filter(|change| change.import_id.is_some());
+    let imports = changes.iter().filter(|change| change.import_id.is_some());
     let imports = imports.filter_map(|change| {
         let attributes = json::encode(&change.before.unmark_deep().0).ok()?;
         Object::new(change.address.clone(), &attributes)

@@ -9,6 +9,11 @@ const ADVICE: &str = "Anneal encrypts its state with a key of its own. Create on
     `openssl rand -hex 32`, and keep it safe. With local state, set ANNEAL_ENCRYPTION_KEY to the key. \
     On a cluster, start each member with --encryption-key-file.";
 
+pub(crate) fn missing_key() -> Diagnostic {
+    let summary = "state encryption is enforced, but Anneal has no encryption key";
+    Diagnostic::error(summary).with_detail(ADVICE)
+}
+
 impl Run<'_> {
     /// Returns a warning if the configuration asks for encryption, and the member has no key.
     ///
@@ -24,9 +29,7 @@ impl Run<'_> {
             return Ok(None);
         }
         if root.enforces_encryption || self.configuration.requires_encryption {
-            let summary = "state encryption is enforced, but Anneal has no encryption key";
-            let error = Diagnostic::error(summary).with_detail(ADVICE);
-            return Err(root.encryption.iter().fold(error, Diagnostic::at));
+            return Err(root.encryption.iter().fold(missing_key(), Diagnostic::at));
         }
         let summary = "the state is not encrypted, despite the `encryption` block";
         let warning = Diagnostic::warning(summary).with_detail(ADVICE);

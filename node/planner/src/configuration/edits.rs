@@ -16,7 +16,8 @@ use anneal_statemachine::{
 };
 use anneal_store::replica::Replica;
 use anneal_submission::{
-    CurrentStack, StackReader as _, SubmitError, encode_head, restore_resource, stored_head,
+    CurrentStack, StackReader as _, SubmitError, encode_head, encode_parameters, restore_resource,
+    stored_head,
 };
 
 use super::{
@@ -56,6 +57,7 @@ pub(super) fn removals(
     Ok(Difference {
         remove: removed.map(|name| name.as_str().into()).collect(),
         head: head.filter(|head| plan.summary.has_changes && current.head != Some(head.digest)),
+        parameters: edit.parameters.as_ref().map(encode_parameters),
         options: Some(options).filter(|options| current.options != *options),
         ..Difference::default()
     })

@@ -319,6 +319,8 @@ pub struct PlannedEdit {
     pub taint: Option<(String, u64, bool)>,
     /// Bodies without references, for the outputs that read a moved or forgotten resource.
     pub constant_outputs: BTreeMap<String, Vec<u8>>,
+    /// The stack's new parameters, if the edit changes the backend.
+    pub parameters: Option<ParameterValues>,
 }
 
 /// The dependency graph of the configuration's blocks, used to order the plan's actions. All

@@ -241,17 +241,15 @@ impl ConfigurationSources<'_> {
         if let Some(stack) = stack.filter(|_| plan.replaces_files) {
             running::check_turn(replica, job.received, job.purpose, stack, true)?;
         }
-        if let Some(compiled) = &mut plan.compiled {
-            if base
-                .as_ref()
-                .is_some_and(|current| identity::is_ignored(header, current))
-                && let Some(backend) = stack.and_then(|stack| stack.parameters.get(BACKEND))
-            {
-                compiled
-                    .parameters
-                    .insert(BACKEND.to_owned(), backend.clone());
-            }
-            let destination = Destination::load(&compiled.parameters);
+        if let Some(compiled) = &mut plan.compiled
+            && (base.as_ref()).is_some_and(|current| identity::is_ignored(header, current))
+            && let Some(backend) = stack.and_then(|stack| stack.parameters.get(BACKEND))
+        {
+            (compiled.parameters).insert(BACKEND.to_owned(), backend.clone());
+        }
+        let compiled = plan.compiled.as_ref().map(|compiled| &compiled.parameters);
+        if let Some(parameters) = compiled.or_else(|| plan.edit.as_ref()?.parameters.as_ref()) {
+            let destination = Destination::load(parameters);
             options.publishes_state = destination.is_some();
             if let Some((current, destination)) = base.as_ref().zip(destination) {
                 let warning =

@@ -39,6 +39,11 @@ fn log_has_the_lines_of_the_plan_and_the_apply() {
                 .read("../log")
                 .contains("provider.rehearsal: applying")
         );
+        let unwritable = [("TF_LOG", "TRACE"), ("TF_LOG_PATH", "absent/log")];
+        let printed = with_variables(&project, &unwritable)
+            .ok(&["tofu", "plan"])
+            .err;
+        assert!(printed.contains("cannot open") && printed.contains("[TRACE]"));
         let quiet = with_variables(&project, &[("TF_LOG", "info")]);
         assert!(
             !quiet
@@ -57,6 +62,11 @@ fn enforced_encryption_needs_a_key() {
     assert!(enforcing.run(&APPLY).err.contains("ANNEAL_ENCRYPTION_KEY"));
     project.write("encryption.tf", block);
     assert!(project.fails(&APPLY).contains("ANNEAL_ENCRYPTION_KEY"));
+    let unencrypted = Project::new(r#"resource "terraform_data" "a" {}"#);
+    unencrypted.apply();
+    unencrypted.write("encryption.tf", block);
+    let refusal = unencrypted.fails(&["tofu", "taint", "terraform_data.a"]);
+    assert!(refusal.contains("ANNEAL_ENCRYPTION_KEY"), "{refusal}");
     with_variables(&project, &[("ANNEAL_ENCRYPTION_KEY", &"k".repeat(32))]).ok(&APPLY);
     assert!(!contains(&project.path(".anneal"), "plain-password"));
 
@@ -170,7 +180,8 @@ fn test_is_handed_to_the_first_program_that_is_not_anneal() {
         fs::set_permissions(project.path(name), fs::Permissions::from_mode(0o755)).unwrap();
     };
     script("wrapper/tofu", &format!("exec {:?} tofu \"$@\"", binary()));
-    script("real/tofu", "echo real \"$@\"; exit 7");
+    let real = "[ $2 = init ] && { echo $TF_DATA_DIR \"$@\" > init.log; exit; }";
+    script("real/tofu", &format!("{real}\necho real \"$@\"; exit 7"));
     symlink(binary(), project.path("tofu")).unwrap();
     let run = |directories: &[&str]| {
         let path = std::env::join_paths(directories.iter().map(|it| project.path(it))).unwrap();
@@ -181,6 +192,10 @@ fn test_is_handed_to_the_first_program_that_is_not_anneal() {
     assert_eq!(
         (handed.code, &*handed.out),
         (7, "real -chdir=. test -verbose\n")
+    );
+    assert_eq!(
+        project.read("init.log"),
+        ".terraform/opentofu -chdir=. init -backend=false -input=false\n"
     );
     assert!(handed.err.contains("real/tofu"), "{}", handed.err);
     let refused = run(&[".", "wrapper"]);
@@ -224,4 +239,48 @@ fn migration_moves_the_stack_to_the_new_backend() {
     project.ok(&["tofu", "init"]);
     project.ok(&["tofu", "plan", "-detailed-exitcode"]);
     assert_eq!(project.cloud.take_changes(), ["create a"]);
+}
+
+#[test]
+fn migration_adds_and_removes_a_backend_for_all_workspaces_and_evaluates_nothing() {
+    let source = r#"
+        variable "v" { default = "default" }
+        resource "terraform_data" "a" {}
+        output "v" { value = var.v }
+    "#;
+    let project = Project::new(source).served();
+    project.ok(&["tofu", "init"]);
+    project.ok(&["tofu", "apply", "-auto-approve", "-var=v=default-value"]);
+    project.ok(&["tofu", "workspace", "new", "prod"]);
+    project.ok(&["tofu", "apply", "-auto-approve", "-var=v=prod-value"]);
+    let backend = "terraform {\nbackend \"pg\" { conn_str = \"postgres://db.invalid/a\" }\n}\n";
+    for backend in [backend, ""] {
+        project.write("backend.tf", backend);
+        assert!(project.ok(&["tofu", "init"]).err.contains("-migrate-state"));
+        assert!(project.fails(&APPLY).contains("--move-identity"));
+        project.ok(&["tofu", "init", "-force-copy"]);
+        for workspace in ["default", "prod"] {
+            project.ok(&["tofu", "workspace", "select", workspace]);
+            let value = project.ok(&["tofu", "output", "-raw", "v"]).out;
+            assert_eq!(value, format!("{workspace}-value"));
+            project.ok(&[
+                "tofu",
+                "plan",
+                "-detailed-exitcode",
+                &format!("-var=v={value}"),
+            ]);
+        }
+    }
+}
+
+#[test]
+fn reconfigure_starts_a_new_stack_after_a_backend_was_removed() {
+    let project = Project::new(r#"resource "terraform_data" "a" {}"#).served();
+    let backend = "terraform {\nbackend \"local\" { path = \"other.tfstate\" }\n}\n";
+    project.write("backend.tf", backend);
+    project.ok(&["tofu", "init"]);
+    project.ok(&APPLY);
+    project.write("backend.tf", "");
+    project.ok(&["tofu", "init", "-reconfigure"]);
+    assert!(project.ok(&APPLY).out.contains("1 added"));
 }

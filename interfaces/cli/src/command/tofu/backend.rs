@@ -1,72 +1,76 @@
 //! The commands that concern the backend itself: `init -migrate-state` and `force-unlock`.
 
+use std::io;
 use std::path::Path;
 
+use anneal_tfconfig::identity::{BackendKeys, FormerStack, Initialized, data_dir};
 use anneal_tfconfig::run;
 use anneal_tofu::command::{ForceUnlock, Init};
-use anneal_tofu::migration::{self, Departure};
-use anneal_tofu::{prompt, text};
+use anneal_tofu::{migration, prompt, text};
 use tokio::task::block_in_place;
 
 use super::{Tofu, print};
 use crate::client_error::failure;
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{FAILURE, Failure, Outcome};
+use crate::output;
 
 impl Tofu<'_> {
-    /// Records the backend that `init` has configured, after moving the stack there if asked to.
-    pub(super) async fn select_backend(&mut self, init: &Init) -> Outcome {
-        let backend = self.backend_digest();
-        if let Some(departure) = Departure::find(init, backend.as_deref())? {
-            let moved = self.move_stack(init, &departure, backend.as_deref()).await;
-            moved.or_else(|failure| departure.cancel().and(Err(failure)))?;
-        }
-        migration::conclude(self.mode.program, init, backend.as_deref())?;
+    /// Records the backend that `init` has configured, after moving the stacks there if asked to.
+    pub(super) async fn select_backend(&self, init: &Init) -> Outcome {
+        let (program, backend) = (self.mode.program, self.backend_digest());
         let is_local = !self.ctx.has_endpoints();
-        let identity = block_in_place(|| run::identity_tag(&self.invocation(), is_local));
-        migration::record_identity(&identity.unwrap_or_default())
+        let Some(keys) = block_in_place(|| run::backend_keys(&self.invocation(), is_local)) else {
+            return migration::conclude(program, init, backend.as_deref());
+        };
+        let failed = |error: io::Error| migration::abort(Failure::new(error.to_string()));
+        let mut earlier = Initialized::default();
+        if !init.reconfigure {
+            earlier = Initialized::read(&data_dir()).map_err(failed)?;
+        }
+        if init.migrate_state && earlier.has_other(&keys) {
+            let moved = self.move_stacks(init, &earlier, &keys).await;
+            if moved.map_err(migration::abort)? {
+                migration::finish(backend.as_deref())?;
+            }
+            earlier = Initialized::default();
+        }
+        migration::conclude(program, init, backend.as_deref())?;
+        if earlier.select(keys, &data_dir()).map_err(failed)? {
+            output::note(&format!(
+                "note: the backend has changed, and no stack was moved\n  if this configuration \
+                 has a stack, run: {program} init -migrate-state"
+            ));
+        }
+        Ok(())
     }
 
-    /// Does nothing if the last `init` selected no stack.
-    async fn move_stack(
-        &mut self,
+    /// Moves the stacks of all workspaces to the backend with `keys`. Returns whether there were any.
+    async fn move_stacks(
+        &self,
         init: &Init,
-        departure: &Departure,
-        backend: Option<&str>,
-    ) -> Outcome {
-        let (ctx, mut found) = (self.ctx, None);
+        earlier: &Initialized,
+        keys: &BackendKeys,
+    ) -> Outcome<bool> {
+        let (ctx, mut stacks) = (self.ctx, Vec::new());
         if ctx.has_endpoints() || Embedded::exists() {
             ctx.with_session(Purpose::RequestOnly, async |client| {
                 let all = client.list_stacks(Some(ctx.namespace()), false).all().await;
-                let mut all = all.map_err(failure)?.into_iter();
-                found = all.find(|stack| stack.tags.contains(&departure.identity));
+                stacks = earlier.former_stacks(keys, &all.map_err(failure)?);
                 Ok(())
             })
             .await?;
         }
-        let Some(stack) = found else {
-            return Ok(());
-        };
-        let question = format!("Move stack {} to the new backend?", stack.name);
-        if !init.force_copy {
-            self.confirm(&question, "-force-copy")?;
+        if !stacks.is_empty() && !init.force_copy {
+            let names = Vec::from_iter(stacks.iter().map(|stack| &*stack.name)).join(", ");
+            self.confirm(&format!("Move {names} to the new backend?"), "-force-copy")?;
         }
-        if self.mode.input {
-            self.ask_for_variables().await?;
+        for FormerStack { name, workspace } in &stacks {
+            let flags = ["--move-identity".to_owned(), format!("--stack={name}")];
+            Box::pin(self.native_plan(&flags)?.change_backend(ctx, workspace)).await?;
+            print(&format!("Stack {name} now belongs to the new backend.\n"))?;
         }
-        departure.begin(backend)?;
-        let flags = [
-            "--refresh-only",
-            "--move-identity",
-            "--yes",
-            &format!("--stack={}", stack.name),
-        ];
-        self.run_native("apply", ".", &flags.map(str::to_owned))
-            .await?;
-        print(&format!(
-            "\nStack {} now belongs to the new backend. Stacks of other workspaces were not moved.\n",
-            stack.name
-        ))
+        Ok(!stacks.is_empty())
     }
 
     pub(super) async fn force_unlock(&self, arguments: &ForceUnlock) -> Outcome {

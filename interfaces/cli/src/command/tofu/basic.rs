@@ -24,7 +24,7 @@ impl Tofu<'_> {
         block_in_place(|| run::backend_digest(&self.invocation()))
     }
 
-    pub(super) async fn init(&mut self, init: &Init) -> Outcome {
+    pub(super) async fn init(&self, init: &Init) -> Outcome {
         if !run::is_configuration(Path::new(".")) {
             return print("The directory has no configuration files, so nothing was installed.\n");
         }

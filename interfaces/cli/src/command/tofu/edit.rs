@@ -5,9 +5,8 @@ use anneal_hcl_config::address::InstanceAddress;
 use anneal_tofu::command::{Edit, EditAction};
 
 use super::{Tofu, print};
-use crate::command::Command;
 use crate::command::plan::Edited;
-use crate::exit::{Failure, Outcome};
+use crate::exit::Outcome;
 
 pub(super) async fn run(tofu: &Tofu<'_>, mut edit: Edit) -> Outcome {
     if let Some(note) = edit.action.skip_data_sources() {
@@ -18,9 +17,7 @@ pub(super) async fn run(tofu: &Tofu<'_>, mut edit: Edit) -> Outcome {
     }
     let review = edit.request_review.then(|| "--request-review".to_owned());
     edit.native.extend(review);
-    let Command::Plan(plan) = tofu.native("plan", ".", &edit.native)? else {
-        return Err(Failure::new("internal error: `plan` is another command"));
-    };
+    let plan = tofu.native_plan(&edit.native)?;
     let (edits, is_dry_run) = request(&edit.action);
     let resources = match Box::pin(plan.edit_state(tofu.ctx, edits, is_dry_run)).await? {
         Edited::ReviewRequested => return Ok(()),

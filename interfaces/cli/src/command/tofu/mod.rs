@@ -117,6 +117,13 @@ impl Tofu<'_> {
         Ok(parse_native(words)?.command)
     }
 
+    fn native_plan(&self, flags: &[String]) -> Outcome<super::plan::Plan> {
+        match self.native("plan", ".", flags)? {
+            super::Command::Plan(plan) => Ok(plan),
+            _ => Err(Failure::new("internal error: `plan` is another command")),
+        }
+    }
+
     async fn run_native(&self, command: &str, path: &str, flags: &[String]) -> Outcome {
         Box::pin(self.native(command, path, flags)?.run(self.ctx)).await
     }

@@ -470,3 +470,22 @@ fn lock_is_awaited_with_a_timeout_and_released_by_its_id() {
     project.ok(&["tofu", "force-unlock", "-force", "held"]);
     assert_eq!(backend.stored().lock, None);
 }
+
+#[test]
+fn migration_takes_publishing_to_the_new_backend_or_ends_it() {
+    let (old, new) = (Backend::start(), Backend::start());
+    let project = old.project(&source()).served();
+    project.ok(&["tofu", "init"]);
+    project.ok(&["tofu", "apply", "-auto-approve", "-publish-state"]);
+    let settings = project.read("backend.tf");
+    project.write("backend.tf", &settings.replace(&old.url, &new.url));
+    project.ok(&["tofu", "init", "-force-copy"]);
+    let published = new.stored().state.clone();
+    assert!(published["resources"][0].is_object(), "{published}");
+    assert_eq!(published["resources"], old.stored().state["resources"]);
+    project.write("backend.tf", "");
+    project.ok(&["tofu", "init", "-force-copy"]);
+    project.ok(&["tofu", "plan", "-detailed-exitcode"]);
+    project.destroy();
+    assert_eq!(new.stored().state, published);
+}

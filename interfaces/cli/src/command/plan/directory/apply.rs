@@ -178,7 +178,7 @@ pub(in crate::command::plan) async fn apply_saved(
     let applier = Applier::new(ctx, &session, flags, execution, files.unwrap_or_default());
     let outcome = async {
         check_cluster(&session, &saved.cluster_id, path).await?;
-        session.follow_provider_log(&request.stack()).await?;
+        session.follow_provider_log(&request.stack()).await;
         let source = origin.as_ref().map(|origin| (origin, &precondition));
         if compatible::destroys_nothing(ctx, &session, &request, &plan.summary).await? {
             applier.check_backend(&request, &plan, source).await?;

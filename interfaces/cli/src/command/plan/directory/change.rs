@@ -71,6 +71,17 @@ impl Change {
         args: &ChangeArgs,
         flags: &PlanFlags,
     ) -> Outcome<Self> {
+        Self::load_workspace(ctx, directory, args, flags, None)
+    }
+
+    /// Like [`Self::load`], but `workspace` replaces the selected workspace.
+    pub(super) fn load_workspace(
+        ctx: &CliContext,
+        directory: &Path,
+        args: &ChangeArgs,
+        flags: &PlanFlags,
+        workspace: Option<&str>,
+    ) -> Outcome<Self> {
         check_flags(args)?;
         args.state.reject_directory()?;
         let (state_file, limits) = (args.state.file(), ctx.template_limits());
@@ -86,6 +97,7 @@ impl Change {
             targets: &targets,
             replace: &args.replace,
             private_files,
+            workspace,
         };
         let state = state.transpose()?;
         let prepared = configuration::prepare(ctx, directory, &flags.variables, &options)?;

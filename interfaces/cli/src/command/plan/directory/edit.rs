@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anneal_client::{Goal, RequestId, v1};
 use anneal_tfconfig::origin::Stage;
+use anneal_tfconfig::publishing;
 
 use super::apply::{note, staleness};
 use super::change::Change;
@@ -12,7 +13,7 @@ use crate::cli::WaitMode;
 use crate::command::plan::driver::MAX_ATTEMPTS;
 use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
-use crate::exit::Outcome;
+use crate::exit::{Failure, Outcome};
 use crate::follow::{CommittedChange, wait_quietly};
 
 /// The result of an edit.
@@ -31,8 +32,35 @@ impl Plan {
         edits: Vec<v1::StateEdit>,
         is_dry_run: bool,
     ) -> Outcome<Edited> {
+        let change = Change::load(ctx, Path::new("."), &self.change, &self.configuration)?;
+        self.edit(ctx, change, edits, is_dry_run).await
+    }
+
+    /// Moves the stack that `--stack` names to the backend of the working directory's `workspace`.
+    pub(crate) async fn change_backend(self, ctx: &CliContext, workspace: &str) -> Outcome {
+        let (args, flags) = (&self.change, &self.configuration);
+        let mut change = Change::load_workspace(ctx, Path::new("."), args, flags, Some(workspace))?;
+        let location = &change.origin.location;
+        let settings = change.request.header.configuration.get_or_insert_default();
+        if !location.is_supported() || settings.backend.starts_with("local:") {
+            let stop = publishing::request(location, v1::publishing::Mode::Off);
+            settings.publishing = Some(stop.map_err(Failure::new)?);
+        }
+        let edit = v1::StateEdit {
+            kind: v1::state_edit::Kind::ChangeBackend.into(),
+            ..Default::default()
+        };
+        self.edit(ctx, change, vec![edit], false).await.map(drop)
+    }
+
+    async fn edit(
+        self,
+        ctx: &CliContext,
+        mut change: Change,
+        edits: Vec<v1::StateEdit>,
+        is_dry_run: bool,
+    ) -> Outcome<Edited> {
         let imports = (edits.iter()).any(|edit| edit.kind() == v1::state_edit::Kind::Import);
-        let mut change = Change::load(ctx, Path::new("."), &self.change, &self.configuration)?;
         let settings = change.request.header.configuration.get_or_insert_default();
         settings.state_edits = edits;
         if !imports {
@@ -86,7 +114,7 @@ async fn try_edit(
 ) -> Outcome<Option<Vec<v1::PreviewResource>>> {
     let request = &change.request;
     let plan = running::plan(session, request).await?;
-    if is_dry_run || plan.resources.is_empty() {
+    if is_dry_run || (plan.resources.is_empty() && !plan.summary.has_changes) {
         return Ok(Some(plan.resources));
     }
     print::require_applicable(&plan)?;

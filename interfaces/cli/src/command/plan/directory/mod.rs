@@ -102,7 +102,7 @@ impl Plan {
             plan_on_member(ctx, &mut change, destination.as_deref()).await?
         } else {
             change.consult_backend(None).await?;
-            let log = LogFollower::start(None, &change.request.stack()).await?;
+            let log = LogFollower::start(None, &change.request.stack()).await;
             let plan = stackless::plan(ctx, &change.request);
             if let Some(log) = log {
                 log.finish().await;

@@ -38,7 +38,7 @@ pub(super) async fn try_plan(
     session: &Session,
     request: &ConfigurationRequest,
 ) -> Outcome<Result<ConfigurationPlan, Error>> {
-    session.follow_provider_log(&request.stack()).await?;
+    session.follow_provider_log(&request.stack()).await;
     let attempts = async {
         let (start, mut pause) = (Instant::now(), FIRST_PAUSE);
         loop {
