@@ -30,8 +30,8 @@ pub(crate) use self::report::note;
 pub use self::report::report_as_json;
 pub use self::request::{Prepared, RequestOptions, StorableVariables, add_ephemeral_variables};
 pub use self::root::{
-    MissingVariable, backend_digest, backend_keys, missing_variables, shared_workspace_records,
-    state_location, workspaces,
+    MissingVariable, backend_digest, backend_keys, keys_without_backend, missing_variables,
+    shared_workspace_records, state_location, workspaces,
 };
 pub use self::saved::{origin_of_plan, origin_of_stack, relocate_plan};
 use self::session::{ROOT, Session};

@@ -51,6 +51,8 @@ pub struct Init {
     pub migrate_state: bool,
     /// `-force-copy`, which moves the stack without asking.
     pub force_copy: bool,
+    /// The credentials for a move, in the syntax of `anneal plan`.
+    pub move_flags: Vec<String>,
     /// `-reconfigure`, which accepts a change of backend.
     pub reconfigure: bool,
     /// The values of `-plugin-dir`.

@@ -41,6 +41,15 @@ impl BackendKeys {
         }
     }
 
+    /// Returns whether one of `stacks` belongs to this backend.
+    pub fn has_any(&self, stacks: &[Stack]) -> bool {
+        stacks.iter().any(|stack| self.find(stack).is_some())
+    }
+
+    fn states(&self) -> [&[String]; 2] {
+        [&self.default[0].state, &self.other[0].state]
+    }
+
     fn of_workspace(&self, workspace: &str) -> [StackKey; 2] {
         if workspace == DEFAULT_WORKSPACE {
             return self.default.clone();
@@ -87,6 +96,20 @@ impl Initialized {
         })
     }
 
+    /// Returns whether no backend is known.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Assumes the backend with `keys` if `init` has not run.
+    #[must_use]
+    pub fn or_else(self, keys: impl FnOnce() -> Option<BackendKeys>) -> Self {
+        if self.is_empty() {
+            return Self(Vec::from_iter(keys()));
+        }
+        self
+    }
+
     /// Records that `init` has selected the backend with `keys`. Returns whether this adds or removes
     /// a `backend` block.
     ///
@@ -110,15 +133,16 @@ impl Initialized {
 
     /// Returns those of `stacks` that belong to the latest other backend that has any.
     pub fn former_stacks(&self, current: &BackendKeys, stacks: &[Stack]) -> Vec<FormerStack> {
+        let staying = |stack: &&Stack| current.find(stack).is_some();
+        let candidates = Vec::from_iter(stacks.iter().filter(|stack| !staying(stack)));
         let mut found = (self.others(current))
-            .map(|keys| Vec::from_iter(stacks.iter().filter_map(|stack| keys.find(stack))));
+            .map(|keys| Vec::from_iter(candidates.iter().filter_map(|stack| keys.find(stack))));
         found.find(|it| !it.is_empty()).unwrap_or_default()
     }
 
     fn others(&self, current: &BackendKeys) -> impl Iterator<Item = &BackendKeys> {
         // A key's scope also changes with the repository, which is not a change of the backend.
-        let state = &current.default[0].state;
-        (self.0.iter()).filter(move |keys| keys.default[0].state != *state)
+        (self.0.iter()).filter(move |keys| keys.states() != current.states())
     }
 
     /// Returns the tags that the stack of `workspace` had before its `backend` block was added or

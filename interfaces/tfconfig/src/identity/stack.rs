@@ -160,6 +160,11 @@ impl StackIdentity {
         self.written.digest(&Scope::Global, "")
     }
 
+    /// Returns whether this checkout records an apply with this backend and workspace.
+    pub(crate) fn was_applied(&self) -> bool {
+        self.last_applied.is_some()
+    }
+
     pub(super) fn keys(&self) -> [StackKey; 2] {
         [self.written.clone(), self.resolved.clone()]
     }

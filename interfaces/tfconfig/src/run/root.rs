@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use anneal_proto::v1::Stack;
 
@@ -138,4 +139,25 @@ pub fn backend_digest(invocation: &Invocation) -> Option<String> {
         Some(identity.map_or_else(|_| String::new(), |identity| identity.state_digest()))
     };
     evaluate(invocation, digest)
+}
+
+/// Returns the keys that the configuration had without its `backend` block, if this checkout has
+/// applied it that way. Such an apply needs no `init`.
+///
+/// Blocks, and changes the working directory of the process to the root module.
+pub fn keys_without_backend(invocation: &Invocation, is_local: bool) -> Option<BackendKeys> {
+    evaluate(invocation, || {
+        let mut session = enter(invocation).ok()?;
+        let (mut root, inputs) = session.root().ok()?;
+        Arc::make_mut(&mut root).backend.take()?;
+        let selected = session.identity.workspace.clone();
+        let [selected, default, other] =
+            [&*selected, DEFAULT_WORKSPACE, ANY_WORKSPACE].map(|name| {
+                session.identity.workspace = name.into();
+                session.stack_identity(&root, &inputs, is_local).ok()
+            });
+        let (default, other) = (default?, other?);
+        (selected?.was_applied() || default.was_applied())
+            .then(|| BackendKeys::new(&default, &other))
+    })
 }

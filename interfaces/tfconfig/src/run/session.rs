@@ -249,6 +249,10 @@ fn may_have_objects(path: &Path) -> bool {
     };
     let state: serde_json::Value = serde_json::from_slice(&data).unwrap_or_default();
     let is_managed = |it: &serde_json::Value| it["mode"] != "data" && !it["instances"][0].is_null();
+    // A state of format 4 may omit an empty list.
+    if state["version"] == 4 && state.get("resources").is_none() {
+        return false;
+    }
     let resources = state["resources"].as_array();
     resources.is_none_or(|resources| resources.iter().any(is_managed))
 }

@@ -284,3 +284,37 @@ fn reconfigure_starts_a_new_stack_after_a_backend_was_removed() {
     project.ok(&["tofu", "init", "-reconfigure"]);
     assert!(project.ok(&APPLY).out.contains("1 added"));
 }
+
+#[test]
+fn other_checkouts_follow_a_migration_and_never_duplicate_the_stack() {
+    let project = Project::new(r#"resource "terraform_data" "a" {}"#).served();
+    // Without a backend, an apply needs no `init`.
+    project.ok(&APPLY);
+    let backend = |name: &str| {
+        let block = format!("backend \"pg\" {{ conn_str = \"postgres://db.invalid/{name}\" }}");
+        project.write("backend.tf", &format!("terraform {{\n{block}\n}}\n"));
+    };
+    backend("old");
+    project.ok(&["tofu", "init", "-force-copy"]);
+    let colleague = with_variables(&project, &[("TF_DATA_DIR", ".other")]);
+    colleague.ok(&["tofu", "init"]);
+    assert!(colleague.ok(&APPLY).out.contains("0 added"));
+    backend("new");
+    project.ok(&["tofu", "init", "-force-copy"]);
+    backend("old");
+    let refused = colleague.run(&["tofu", "apply", "-auto-approve"]);
+    assert!(refused.err.contains("has since moved"), "{refused:?}");
+    backend("new");
+    colleague.ok(&["tofu", "init", "-force-copy"]);
+    colleague.ok(&["tofu", "plan", "-detailed-exitcode"]);
+}
+
+#[test]
+fn state_file_without_a_list_of_resources_is_empty() {
+    let project = Project::new(r#"resource "terraform_data" "a" {}"#);
+    project.write(
+        "terraform.tfstate",
+        r#"{"version":4,"serial":7,"lineage":"l"}"#,
+    );
+    project.ok(&APPLY);
+}

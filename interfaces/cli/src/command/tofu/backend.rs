@@ -18,16 +18,27 @@ use crate::output;
 impl Tofu<'_> {
     /// Records the backend that `init` has configured, after moving the stacks there if asked to.
     pub(super) async fn select_backend(&self, init: &Init) -> Outcome {
-        let (program, backend) = (self.mode.program, self.backend_digest());
-        let is_local = !self.ctx.has_endpoints();
-        let Some(keys) = block_in_place(|| run::backend_keys(&self.invocation(), is_local)) else {
+        let (program, is_local) = (self.mode.program, !self.ctx.has_endpoints());
+        let failed = |error: io::Error| migration::abort(Failure::new(error.to_string()));
+        let current = || block_in_place(|| run::backend_keys(&self.invocation(), is_local));
+        let (mut keys, mut earlier) = (current(), Initialized::default());
+        if !init.reconfigure {
+            let implied =
+                || block_in_place(|| run::keys_without_backend(&self.invocation(), is_local));
+            earlier = Initialized::read(&data_dir())
+                .map_err(failed)?
+                .or_else(implied);
+        }
+        if keys.is_none() && init.migrate_state && !earlier.is_empty() {
+            // The settings that an earlier `init` remembered contradict the edited block.
+            let flags = [&init.native[..], &["--reconfigure".to_owned()]].concat();
+            self.run_native("init", ".", &flags).await?;
+            keys = current();
+        }
+        let backend = self.backend_digest();
+        let Some(keys) = keys else {
             return migration::conclude(program, init, backend.as_deref());
         };
-        let failed = |error: io::Error| migration::abort(Failure::new(error.to_string()));
-        let mut earlier = Initialized::default();
-        if !init.reconfigure {
-            earlier = Initialized::read(&data_dir()).map_err(failed)?;
-        }
         if init.migrate_state && earlier.has_other(&keys) {
             let moved = self.move_stacks(init, &earlier, &keys).await;
             if moved.map_err(migration::abort)? {
@@ -45,32 +56,35 @@ impl Tofu<'_> {
         Ok(())
     }
 
-    /// Moves the stacks of all workspaces to the backend with `keys`. Returns whether there were any.
+    /// Moves the stacks of all workspaces to the backend with `keys`. Returns whether that backend
+    /// then has a stack, which a colleague may have moved.
     async fn move_stacks(
         &self,
         init: &Init,
         earlier: &Initialized,
         keys: &BackendKeys,
     ) -> Outcome<bool> {
-        let (ctx, mut stacks) = (self.ctx, Vec::new());
+        let (ctx, mut all) = (self.ctx, Vec::new());
         if ctx.has_endpoints() || Embedded::exists() {
             ctx.with_session(Purpose::RequestOnly, async |client| {
-                let all = client.list_stacks(Some(ctx.namespace()), false).all().await;
-                stacks = earlier.former_stacks(keys, &all.map_err(failure)?);
+                let pages = client.list_stacks(Some(ctx.namespace()), false);
+                all = pages.all().await.map_err(failure)?;
                 Ok(())
             })
             .await?;
         }
+        let stacks = earlier.former_stacks(keys, &all);
         if !stacks.is_empty() && !init.force_copy {
             let names = Vec::from_iter(stacks.iter().map(|stack| &*stack.name)).join(", ");
             self.confirm(&format!("Move {names} to the new backend?"), "-force-copy")?;
         }
         for FormerStack { name, workspace } in &stacks {
-            let flags = ["--move-identity".to_owned(), format!("--stack={name}")];
+            let mut flags = vec!["--move-identity".to_owned(), format!("--stack={name}")];
+            flags.extend_from_slice(&init.move_flags);
             Box::pin(self.native_plan(&flags)?.change_backend(ctx, workspace)).await?;
             print(&format!("Stack {name} now belongs to the new backend.\n"))?;
         }
-        Ok(!stacks.is_empty())
+        Ok(!stacks.is_empty() || keys.has_any(&all))
     }
 
     pub(super) async fn force_unlock(&self, arguments: &ForceUnlock) -> Outcome {

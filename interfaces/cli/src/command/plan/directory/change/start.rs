@@ -40,6 +40,12 @@ impl Change {
             for (namespace, name) in stacks {
                 let last = StackName::within(namespace, name);
                 let risk = duplicate_risk(client, &new, self.start.names_namespace, &last).await?;
+                let risk = match risk {
+                    None if last.namespace == new.namespace && self.recorded_stack().is_none() => {
+                        moved_away(client, &last).await?
+                    }
+                    risk => risk,
+                };
                 self.start.elsewhere = risk.map(|message| Refusal {
                     message,
                     hint:
@@ -153,4 +159,24 @@ impl Change {
             .err()
             .filter(|_| stacks.iter().any(is_destroyed))
     }
+}
+
+/// Returns a message if `stack`, which this checkout has applied, now has another identity.
+async fn moved_away(client: &Client, stack: &StackName) -> Outcome<Option<String>> {
+    let queries = [false, true].map(|deleted| v1::ListStacksRequest {
+        namespace: stack.namespace.clone(),
+        names: vec![stack.name.clone()],
+        deleted,
+        ..Default::default()
+    });
+    // After a deletion, another configuration may have taken the name.
+    let found = guard::find_stacks(Some(client), queries.into()).await?;
+    Ok(
+        matches!(&found[..], [only] if only.deleted_ms == 0).then(|| {
+            format!(
+                "this directory applied stack {stack}, which has since moved to another backend or \
+             directory; update this checkout, because a new stack would duplicate its objects"
+            )
+        }),
+    )
 }
