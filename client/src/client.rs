@@ -2,6 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use anneal_proto::v1;
+use tokio::sync::watch;
 use tonic::transport::ClientTlsConfig;
 
 use crate::{
@@ -26,6 +28,9 @@ pub struct Client {
     pub(crate) caller: Arc<Caller>,
     /// Author recorded with each change. Empty if not specified.
     pub(crate) by: Arc<str>,
+    note: Option<Arc<v1::ChangeNote>>,
+    /// Receives the progress of plans.
+    pub(crate) plan_progress: Option<watch::Sender<v1::PlanProgress>>,
 }
 
 /// Builder for a [`Client`] with custom settings.
@@ -36,9 +41,16 @@ pub struct ClientBuilder {
     headers: Headers,
     call_deadline: Duration,
     by: String,
+    note: Option<v1::ChangeNote>,
 }
 
 impl Client {
+    /// Adds this client's note, if any, to `header`.
+    pub(crate) fn annotate(&self, mut header: v1::SubmitHeader) -> v1::SubmitHeader {
+        header.note = self.note.as_deref().cloned().or(header.note);
+        header
+    }
+
     /// Creates a client with default settings. Connections are established on first use.
     ///
     /// # Errors
@@ -60,7 +72,18 @@ impl Client {
             headers: Headers::default(),
             call_deadline: DEFAULT_CALL_DEADLINE,
             by: String::new(),
+            note: None,
         })
+    }
+
+    /// Returns a client whose plans and previews write what they are waiting for to `progress`. Fast
+    /// plans and older members report nothing.
+    #[must_use]
+    pub fn with_plan_progress(&self, progress: watch::Sender<v1::PlanProgress>) -> Self {
+        Self {
+            plan_progress: Some(progress),
+            ..self.clone()
+        }
     }
 
     /// Sends a read-only request whose response is expected immediately.
@@ -125,6 +148,14 @@ impl ClientBuilder {
         self
     }
 
+    /// Sets the message and the commit that are recorded with every submission and review of this
+    /// client.
+    #[must_use]
+    pub fn note(mut self, note: v1::ChangeNote) -> Self {
+        self.note = Some(note).filter(|note| *note != v1::ChangeNote::default());
+        self
+    }
+
     /// Authenticates every call with a bearer token. The token is sent only over TLS or to a
     /// loopback address.
     ///
@@ -167,6 +198,8 @@ impl ClientBuilder {
         Ok(Client {
             caller: Arc::new(caller),
             by: self.by.into(),
+            note: self.note.map(Arc::new),
+            plan_progress: None,
         })
     }
 }

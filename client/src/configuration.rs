@@ -106,7 +106,7 @@ impl Client {
         &self,
         request: &ConfigurationRequest,
     ) -> Result<ConfigurationPlan, Error> {
-        let header = request.header(&RequestId::fresh(), &self.by);
+        let header = self.annotate(request.header(&RequestId::fresh(), &self.by));
         let send = |documents| self.send_preview(&header, documents);
         let documents = whole_parts(request.documents());
         let mut preview = self.upload(&header, documents, send).await?;
@@ -159,7 +159,7 @@ impl Client {
     ) -> Result<v1::SubmitReply, Error> {
         let header = v1::SubmitHeader {
             plan_id: Some(plan.summary.plan_id.clone()),
-            ..request.header(request_id, &self.by)
+            ..self.annotate(request.header(request_id, &self.by))
         };
         let mut documents = request.documents();
         documents.push((Kind::PlanRecord, Text::new("plan", plan.record.clone())));

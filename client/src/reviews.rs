@@ -51,7 +51,7 @@ impl Client {
         mut request: v1::CreateReviewRequest,
     ) -> Result<v1::ReviewDetails, Error> {
         let submission = request.submission.take().unwrap_or_default();
-        let mut header = submission.header.unwrap_or_default();
+        let mut header = self.annotate(submission.header.unwrap_or_default());
         header.request_id = request_id.to_string();
         let send = |texts| {
             let header = Some(header.clone());

@@ -589,6 +589,34 @@ impl Client {
         Ok(reply.await?.redefined.map(|redefined| redefined.items))
     }
 
+    /// Returns the retained revisions that `filter` selects by `resource` or `revision`, oldest first
+    /// and with their plans. Returns `None` if the member is too old to keep plans.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::NotFound`] if the stack does not exist.
+    pub async fn revision_plans(
+        &self,
+        stack: &StackName,
+        read: Read,
+        mut filter: v1::HistoryRequest,
+    ) -> Result<Option<Vec<v1::Revision>>, Error> {
+        filter.stack = Some(stack.reference(read));
+        let mut revisions = Vec::new();
+        loop {
+            let reply = self.read(|channel| {
+                let request = filter.clone();
+                async move { stacks_stub(channel).history(request).await }
+            });
+            let reply = reply.await?;
+            revisions.extend(reply.revisions);
+            if reply.next_page_token.is_empty() {
+                return Ok(reply.is_filtered.then_some(revisions));
+            }
+            filter.page_token = reply.next_page_token;
+        }
+    }
+
     /// Lists a stack's retained revisions and their authors, oldest first.
     pub fn history(&self, stack: &StackName, read: Read) -> Pages<v1::Revision> {
         let client = self.clone();

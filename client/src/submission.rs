@@ -226,7 +226,9 @@ impl Submission {
             restores: plan.restores,
             template_link: plan.template_link.clone(),
             is_for_viewers: false,
+            note: None,
             is_auto_approved: plan.is_auto_approved,
+            reports_progress: false,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Client methods that send a template to the cluster for compilation: submit, preview and
 //! validate.
 
-use anneal_proto::v1;
+use anneal_proto::{progress::first_result, v1};
 
 use crate::{
     Client, Error, Preview, RequestId, Submission, SubmitOptions,
@@ -51,7 +51,7 @@ impl Client {
         submission: &Submission,
         options: &PlanOptions,
     ) -> Result<v1::SubmitReply, Error> {
-        let header = submission.header(options, &self.by);
+        let header = self.annotate(submission.header(options, &self.by));
         let documents = whole_parts(submission.documents(options));
         self.send_submission(&submission.request_id, &header, documents)
             .await
@@ -132,7 +132,7 @@ impl Client {
         submission: &Submission,
         options: &PlanOptions,
     ) -> Result<Preview, Error> {
-        let header = submission.header(options, &self.by);
+        let header = self.annotate(submission.header(options, &self.by));
         self.send_preview(&header, whole_parts(submission.documents(options)))
             .await
     }
@@ -143,12 +143,21 @@ impl Client {
         documents: Vec<v1::TextPart>,
     ) -> Result<Preview, Error> {
         let (guard, documents) = (&CrashGuard::new(CompiledBy::Leader), &documents);
+        let header = &v1::SubmitHeader {
+            reports_progress: self.plan_progress.is_some(),
+            ..header.clone()
+        };
+        let report = |progress| {
+            if let Some(sender) = &self.plan_progress {
+                sender.send_replace(progress);
+            }
+        };
         let send = |channel| async move {
             let mut items = stacks_stub(channel)
                 .preview(guard.watch(encode(header.clone(), documents.clone())))
                 .await?
                 .into_inner();
-            match items.message().await?.and_then(|first| first.item) {
+            match first_result(&mut items, report).await?.item {
                 Some(v1::preview_item::Item::Summary(summary)) => Ok(Preview { summary, items }),
                 _ => Err(tonic::Status::internal(
                     "invalid response from the server: the preview stream did not start with a \

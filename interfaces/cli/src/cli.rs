@@ -52,7 +52,7 @@ pub(crate) struct GlobalArgs {
         value_enum,
         default_value_t = OutputChoice::Table,
         hide_possible_values = true,
-        help = "Output format: table or json"
+        help = "Output format: table or json, or markdown for a plan"
     )]
     pub(crate) output: OutputChoice,
 
@@ -126,6 +126,8 @@ pub(crate) enum OutputChoice {
     Json,
     // This format is valid only when planning a Terraform configuration.
     TerraformJson,
+    // This format is valid only for a plan.
+    Markdown,
 }
 
 /// The `--timeout` flag for commands in which the flag limits each request. In other commands,

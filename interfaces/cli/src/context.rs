@@ -58,6 +58,7 @@ pub(crate) struct CliContext {
     pub(crate) original_directory: Option<std::path::PathBuf>,
     /// Set if the command came from the OpenTofu-compatible command line.
     pub(crate) compatible: Option<anneal_tofu::Mode>,
+    pub(crate) note: crate::note::Note,
     request_timeout: Duration,
     /// The template size limits from this command's flags. With local state, the member that runs
     /// inside this process uses these limits too.
@@ -82,6 +83,7 @@ impl CliContext {
             common,
             original_directory: None,
             compatible: None,
+            note: Default::default(),
             request_timeout: limit,
             template_limits: templates,
         }
@@ -89,7 +91,7 @@ impl CliContext {
 
     pub(crate) fn format(&self) -> OutputFormat {
         match self.common.output {
-            OutputChoice::Table => OutputFormat::Table,
+            OutputChoice::Table | OutputChoice::Markdown => OutputFormat::Table,
             OutputChoice::Json | OutputChoice::TerraformJson => OutputFormat::Json,
         }
     }
@@ -435,6 +437,7 @@ impl CliContext {
     fn client_builder(&self, endpoints: &str) -> Outcome<ClientBuilder> {
         let builder = Client::builder(endpoints).map_err(usage_error)?;
         let builder = builder.call_deadline(self.request_timeout).by(author());
+        let builder = builder.note(self.note.get());
         // If the command runs in a traced CI pipeline, propagate the pipeline's trace context.
         Ok(match std::env::var("TRACEPARENT") {
             Ok(trace) => builder.trace(&trace),

@@ -33,7 +33,9 @@ mod memory;
 mod misspelling;
 #[cfg(not(feature = "server"))]
 mod no_server;
+mod note;
 mod place;
+mod plan_status;
 mod provider_log;
 mod run;
 mod sign_on;

@@ -311,8 +311,13 @@ fn change_directory(directory: &Path, command: &Command) -> Outcome<PathBuf> {
 fn execute(mut cli: Cli, compatible: Option<Invocation>) -> Outcome {
     misspelling::warn_about_selectors(&Vec::from_iter(std::env::args_os()));
     if cli.common.output == OutputChoice::TerraformJson {
-        if !cli.command.has_terraform_json() {
+        if !cli.command.prints_plan() {
             return Err(exit::unsupported_terraform_json());
+        }
+    } else if cli.common.output == OutputChoice::Markdown {
+        if !cli.command.prints_plan() {
+            let problem = "-o markdown applies only to `anneal plan` and `anneal review show`";
+            return Err(Failure::Usage(problem.into()));
         }
     } else if cli.command.has_json_flag() {
         cli.common.output = OutputChoice::Json;
@@ -333,6 +338,7 @@ fn execute(mut cli: Cli, compatible: Option<Invocation>) -> Outcome {
     );
     ctx.original_directory = original_directory;
     ctx.compatible = compatible.as_ref().map(|invocation| invocation.mode);
+    crate::plan_status::configure(&ctx);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()

@@ -3,10 +3,16 @@
 use anneal_client::v1;
 use serde::Serialize;
 
-use super::text;
+use super::plan_json::PlannedResource;
+use super::{plan, text};
+
+/// Number of digits that identify a commit in a table.
+const COMMIT_DIGITS: usize = 10;
 
 /// Column headers of the revision table.
-pub const REVISION_COLUMNS: &[&str] = &["revision", "time", "author", "change", "status"];
+pub const REVISION_COLUMNS: &[&str] = &[
+    "revision", "time", "author", "change", "status", "commit", "message",
+];
 
 /// Formats a revision as a table row.
 pub fn row(revision: &v1::Revision) -> Vec<String> {
@@ -20,13 +26,83 @@ pub fn row(revision: &v1::Revision) -> Vec<String> {
         (false, true) => "last settled",
         (false, false) => "",
     };
+    let note = revision.note.clone().unwrap_or_default();
     vec![
         revision.revision.to_string(),
         text::time(revision.time_ms),
         revision.by.clone(),
         change,
         status.to_owned(),
+        text::cell(&String::from_iter(note.commit.chars().take(COMMIT_DIGITS))),
+        text::cell(note.message.lines().next().unwrap_or_default()),
     ]
+}
+
+/// Formats a revision with its note and its plan.
+pub fn render(revision: &v1::Revision) -> String {
+    let (number, time) = (revision.revision, text::time(revision.time_ms));
+    let mut out = format!("Revision {number}, {time}");
+    if !revision.by.is_empty() {
+        out += &format!(", by {}", text::one_line(&revision.by));
+    }
+    out.push('\n');
+    let note = revision.note.clone().unwrap_or_default();
+    if !note.commit.is_empty() {
+        out += &format!("  commit: {}\n", commit(&note.commit, &note.branch));
+    }
+    for line in note.message.lines() {
+        out += &format!("  | {}\n", text::one_line(line));
+    }
+    let absent =
+        || "  This revision was submitted without a plan, or by an earlier release.\n".into();
+    out + &revision.plan.as_ref().map_or_else(absent, render_plan)
+}
+
+/// Formats a commit with its branch.
+pub(crate) fn commit(commit: &str, branch: &str) -> String {
+    match branch {
+        "" => text::one_line(commit),
+        _ => text::one_line(&format!("{commit} ({branch})")),
+    }
+}
+
+/// Formats the plan that a revision or a closed review keeps.
+pub(crate) fn render_plan(plan: &v1::RecordedPlan) -> String {
+    let mut out = String::new();
+    for resource in &plan.resources {
+        let shown = v1::PreviewResource {
+            name: crate::address::with_addresses(&resource.name).into_owned(),
+            ..resource.clone()
+        };
+        out += &format!("{}\n{}", plan::heading(&shown), plan::details(&shown));
+    }
+    if plan.omitted > 0 {
+        out += &format!(
+            "  and {} more, which exceed the size of a stored plan\n",
+            plan.omitted
+        );
+    } else if plan.resources.is_empty() {
+        out += "  The plan changed no resource.\n";
+    }
+    out
+}
+
+/// JSON representation of the plan that a revision or a closed review keeps.
+#[derive(Debug, Serialize)]
+pub(crate) struct RecordedPlan {
+    changes: String,
+    resources: Vec<PlannedResource>,
+    omitted: u64,
+}
+
+impl From<v1::RecordedPlan> for RecordedPlan {
+    fn from(plan: v1::RecordedPlan) -> Self {
+        Self {
+            changes: plan.changes,
+            resources: plan.resources.into_iter().map(Into::into).collect(),
+            omitted: plan.omitted,
+        }
+    }
 }
 
 /// JSON representation of a revision.
@@ -39,12 +115,25 @@ pub struct Revision {
     rollback_to: Option<u64>,
     current: bool,
     settled: bool,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    message: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    commit: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    branch: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    plan: Option<RecordedPlan>,
 }
 
 impl From<v1::Revision> for Revision {
     fn from(revision: v1::Revision) -> Self {
         let is_rollback = revision.change == "rollback";
+        let note = revision.note.unwrap_or_default();
         Self {
+            message: note.message,
+            commit: note.commit,
+            branch: note.branch,
+            plan: revision.plan.map(Into::into),
             revision: revision.revision,
             time: text::time(revision.time_ms),
             by: Some(revision.by).filter(|by| !by.is_empty()),

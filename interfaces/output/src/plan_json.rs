@@ -74,7 +74,7 @@ impl Plan {
 
 /// The planned action for a resource.
 #[derive(Debug, Serialize)]
-struct PlannedResource {
+pub(crate) struct PlannedResource {
     name: String,
     #[serde(rename = "type")]
     kind: String,

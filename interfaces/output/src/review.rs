@@ -4,7 +4,7 @@ use anneal_client::v1::ReviewState;
 use anneal_client::{StackName, v1};
 use serde_json::{Value, json};
 
-use super::{plan, plan_json, text};
+use super::{history, plan, plan_json, text};
 
 pub const COLUMNS: &[&str] = &["id", "stack", "state", "changes", "planned by", "expires"];
 
@@ -62,6 +62,7 @@ pub fn to_json(review: &v1::Review) -> Value {
         "planned_by": review.planned_by, "approved_by": review.approved_by,
         "rejected_by": review.rejected_by,
         "created_ms": review.created_ms, "expires_ms": review.expires_ms,
+        "message": review.message, "commit": review.commit, "branch": review.branch,
     })
 }
 
@@ -76,6 +77,9 @@ pub fn details_json(details: v1::ReviewDetails) -> Value {
             plan.resources
         ));
         (value["text"], value["settings"]) = (json!(plan.text), json!(plan.settings));
+    }
+    if let Some(plan) = details.recorded_plan {
+        value["recorded_plan"] = json!(history::RecordedPlan::from(plan));
     }
     let source =
         |it: &v1::TextPart| json!({"name": it.name, "text": String::from_utf8_lossy(&it.data)});
@@ -111,11 +115,14 @@ pub fn render(details: &v1::ReviewDetails) -> String {
                 .map(|it| ("warning", it.message)),
         );
     }
+    out.extend((details.recorded_plan.iter()).map(|plan| history::render_plan(plan) + "\n"));
     let (id, stack, state) = (&review.id, stack(&review), state(&review));
     out += &format!("Review {id} of stack {stack}: {state}\n");
     fields.extend([
         ("changes", changes(&review)),
         ("expires", expiry(&review)),
+        ("message", review.message),
+        ("commit", history::commit(&review.commit, &review.branch)),
         ("planned by", review.planned_by),
         ("approved by", review.approved_by),
         ("rejected by", review.rejected_by),

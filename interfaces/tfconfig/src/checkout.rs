@@ -20,6 +20,13 @@ use rustix::io::Errno;
 use crate::identity::repository_root;
 use crate::upload::normalized;
 
+/// Returns the commit and the branch of the checkout that contains `path`. Each is empty if unknown.
+pub fn head(path: &Path) -> (String, String) {
+    let path = path.canonicalize().unwrap_or_default();
+    let repository = repository_root(&path).filter(|_| path.is_absolute());
+    repository.map(crate::upload::git::head).unwrap_or_default()
+}
+
 /// The directories that no returned file may enter. Some file systems ignore the case.
 const PROTECTED_NAMES: [&str; 2] = [".anneal", ".git"];
 

@@ -1,6 +1,6 @@
 //! Selects and reads the files that a cluster needs to plan and apply a configuration.
 
-mod git;
+pub(crate) mod git;
 mod ignore;
 mod reads;
 mod rule;

@@ -11,6 +11,7 @@ import { poll } from "./live.js";
 import { log } from "./log.js";
 import { errorView } from "./notice.js";
 import { badge, PHASE_DESCRIPTIONS } from "./phases.js";
+import { resourceChanges } from "./recorded.js";
 import { resourceActions } from "./resource_actions.js";
 import { toResource, toStack } from "./route.js";
 import { mayRequest } from "./session.js";
@@ -39,6 +40,7 @@ export function resourcePanel({ ref: stack, stack: latest, signal }, resource, d
   const top = el("div", {});
   const rest = el("div", {});
   const events = history(stack, resource, signal, 20);
+  const recorded = resourceChanges(stack, resource, signal);
   const logView = log(stack, resource, signal);
   const element = el(
     "section",
@@ -52,6 +54,8 @@ export function resourcePanel({ ref: stack, stack: latest, signal }, resource, d
     top,
     logView.element,
     rest,
+    el("h3", {}, "Changes"),
+    recorded.element,
     el("h3", {}, "Events"),
     events.element,
   );
@@ -61,6 +65,7 @@ export function resourcePanel({ ref: stack, stack: latest, signal }, resource, d
   let hasNewEvent = false;
   let isKnown = false;
   let previousInputs = "";
+  let shownRevision = -1;
 
   async function refresh() {
     const request = { stack, name: resource, properties: true, desired: true };
@@ -93,6 +98,10 @@ export function resourcePanel({ ref: stack, stack: latest, signal }, resource, d
   }
 
   poll(signal, async () => {
+    if (shownRevision !== (latest()?.revision ?? 0)) {
+      shownRevision = latest()?.revision ?? 0;
+      recorded.load();
+    }
     const inputs = JSON.stringify([differences(), canReplace()]);
     if (!hasNewEvent && inputs === previousInputs && Date.now() < dueAt) return TICK_MS;
     [hasNewEvent, previousInputs, dueAt] = [false, inputs, 0];

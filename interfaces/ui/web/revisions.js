@@ -7,6 +7,7 @@ import { pastTense, name, parse, time } from "./format.js";
 import { retry } from "./live.js";
 import { errorView } from "./notice.js";
 import { planRollback } from "./plan_dialog.js";
+import { fetchRevisions, noteView, planView } from "./recorded.js";
 import { mayRequest } from "./session.js";
 import { downloadText } from "./submission.js";
 
@@ -26,33 +27,32 @@ export function revisionsView({ ref, stack, signal }) {
   const hint = el("p", { class: "hint" }, "Loading");
 
   async function load() {
-    /** @type {Revision[]} */
-    const revisions = [];
-    let page_token = "";
-    do {
-      const page = await call("Stacks/History", { stack: ref, page_token }, signal);
-      revisions.push(...page.revisions);
-      page_token = page.next_page_token;
-    } while (page_token);
+    const revisions = await fetchRevisions(ref, {}, signal);
     hint.hidden = true;
-    render(list, ...revisions.reverse().map(row));
+    render(list, ...revisions.map(row));
   }
 
   /** @param {Revision} entry */
   function row(entry) {
-    const compare = async () => {
+    /** @param {() => Promise<import("./dom.js").Child[]>} content */
+    const show = (content) => async () => {
       // Query the DOM, because a re-rendered row reuses its original elements.
       const container = /** @type {Element} */ (
         list.querySelector(`[data-key="${entry.revision}"] > [aria-live]`)
       );
-      render(container, el("p", { class: "hint" }, "Comparing…"));
+      render(container, el("p", { class: "hint" }, "Loading…"));
       try {
-        const title = `Rolling back to revision ${entry.revision} would make these changes to the definition:`;
-        render(container, ...(await comparison(ref, entry.revision, title, signal)));
+        render(container, ...(await content()));
       } catch (error) {
         render(container, errorView(error));
       }
     };
+    const title = `Rolling back to revision ${entry.revision} would make these changes to the definition:`;
+    const compare = show(() => comparison(ref, entry.revision, title, signal));
+    const showPlan = show(async () => {
+      const found = await fetchRevisions(ref, { revision: entry.revision }, signal);
+      return found.map((it) => (it.plan ? planView(it.plan) : null));
+    });
     const description =
       entry.change === "rollback"
         ? `rolled back to ${entry.rollback_to ? `revision ${entry.rollback_to}` : "an empty stack"}`
@@ -73,9 +73,11 @@ export function revisionsView({ ref, stack, signal }) {
           time(entry.time_ms),
           entry.by ? " by " : null,
           entry.by ? name(entry.by, "by") : null,
+          entry.plan?.changes ? `: ${entry.plan.changes}` : null,
         ),
         entry.current ? el("span", { class: "mark" }, "current") : null,
         entry.settled ? el("span", { class: "mark" }, "last settled") : null,
+        entry.plan ? el("button", { type: "button", click: showPlan }, "Show plan") : null,
         isOld && stack()?.operations.includes("export_template")
           ? el("button", { type: "button", click: compare }, "Show diff")
           : null,
@@ -83,6 +85,7 @@ export function revisionsView({ ref, stack, signal }) {
           ? el("button", { type: "button", click: () => planRollback(ref, entry.revision) }, "Roll back…")
           : null,
       ),
+      noteView(entry),
       el("div", { "aria-live": "polite" }),
     );
   }

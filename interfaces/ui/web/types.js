@@ -26,7 +26,9 @@
  * @property {number} updated_ms
  * @property {boolean} stuck
  * @property {boolean} paused
+ * @property {string} sync
  * @property {number} drifted
+ * @property {number} missing
  * @property {number} unreadable
  * @property {boolean} lacks_check_credentials
  * @property {number} verified_ms
@@ -41,9 +43,9 @@
  * @property {string[]} operations set only by `Stacks/Show`: the operations that the language supports
  */
 
-/** @typedef {{name: string, type: string, folded: boolean, counts: Counts, drifted: number, x: number, y: number}} OverviewNode */
+/** @typedef {{name: string, type: string, folded: boolean, counts: Counts, drifted: number, missing: number, resource: string, x_in_box: number, y_in_box: number}} OverviewNode */
 /** @typedef {{name: string, phase: Phase, node: number}} Notable */
-/** @typedef {{revision: number, nodes: OverviewNode[], edges: {from: number, to: number}[], notable: Notable[]}} Overview */
+/** @typedef {{revision: number, nodes: OverviewNode[], edges: {from: number, to: number}[], notable: Notable[], boxes: {path: string, x: number, y: number}[]}} Overview */
 /** @typedef {{status: string, reasons: string[], reason_details: Reason[], blockers: string[]}} Explanation */
 
 /** @typedef {{name: string, json: string, sensitive: boolean, hidden: boolean}} Attribute */
@@ -74,17 +76,19 @@
  * @property {string} declared_type
  * @property {boolean} nests
  * @property {boolean} drifted
+ * @property {string} sync
  * @property {string} properties_json
  * @property {boolean} stateful
  * @property {string} held_action
  */
 
 /** @typedef {{index: number, sequence: number, time_ms: number, namespace: string, stack: string, resource: string, kind: string, text: string, code: string, arguments: Record<string, string>, revision: number}} StackEvent */
-/** @typedef {{revision: number, time_ms: number, by: string, change: string, rollback_to: number, current: boolean, settled: boolean}} Revision */
+/** @typedef {{revision: number, time_ms: number, by: string, change: string, rollback_to: number, current: boolean, settled: boolean, note?: {message: string, commit: string, branch: string}, plan?: RecordedPlan}} Revision */
+/** @typedef {{changes: string, resources: PreviewResource[], omitted: number}} RecordedPlan */
 /** @typedef {{property: string, before: string, after: string, unknown: boolean, hidden: boolean, unknown_paths?: string[], forces_replacement?: boolean}} PropertyChange */
 /** @typedef {{name: string, type: string, action: string, properties: string[], because: string, depends_on_unknown: boolean, changes: PropertyChange[], may_be_replaced: boolean, may_be_deleted: boolean, stateful: boolean, drifted: boolean, delete_replaced: number}} PreviewResource */
 /** @typedef {{plan_id: string, base_revision: number, create: number, update: number, replace: number, delete: number, take_back: number, import: number, unchanged: number, warnings: Problem[], may_replace: number, may_delete: number, drifted: number, refreshed: boolean, observed_ms: number, unknown_groups: string[], has_changes: boolean, changes: string, deferred: string[]}} PreviewSummary */
-/** @typedef {{id: string, namespace: string, stack: string, state: string, planned_by: string, approved_by: string, rejected_by: string, comment: string, created_ms: number, expires_ms: number, destructive: boolean, deletes_stack: boolean, changes: string}} Review */
+/** @typedef {{id: string, namespace: string, stack: string, state: string, planned_by: string, approved_by: string, rejected_by: string, comment: string, created_ms: number, expires_ms: number, destructive: boolean, deletes_stack: boolean, changes: string, message: string, commit: string, branch: string}} Review */
 /** @typedef {{resource: string, type: string, instance: number, physical_id: string, action: string, reason: CodedMessage | null}} HeldAction */
 /** @typedef {{path: string, desired: string, found: string}} Difference */
 /** @typedef {{read: number, index: number, drifts: {resource: string, vanished: boolean, differences: Difference[]}[], failures: {resource: string, message: string}[]}} Checked */

@@ -10,7 +10,7 @@ use std::str::FromStr;
 
 use anneal_hcl_config::address::{InstanceAddress, ResourceMode, Target};
 use anneal_hcl_syntax::Diagnostic;
-use anneal_plan::{RecordedChange, id_of};
+use anneal_plan::{RecordedChange, history, id_of};
 use anneal_planner::configuration::{
     BlockGraph, ConfigurationPlan, ConfigurationRequest, InstanceAction, PlannedEdit,
     PlannedInstance, Purpose, StoredInstance, StoredStack,
@@ -169,7 +169,12 @@ pub(crate) fn plan(
         Purpose::Preview => id_of(&record),
         Purpose::Apply { record } => id_of(record),
     };
+    let resources = Vec::from_iter(steps.iter().map(Step::resource));
     Ok(ConfigurationPlan {
+        recorded: Some(v1::RecordedPlan {
+            changes: summary.changes.clone(),
+            ..history::record(&resources, &[], history::REVISION_BYTES)
+        }),
         compiled: None,
         retained: retained(&stored, &leaving),
         instances: steps.iter().map(Step::instance).collect(),
@@ -183,7 +188,7 @@ pub(crate) fn plan(
         home: None,
         replaces_files: false,
         summary,
-        resources: steps.iter().map(Step::resource).collect(),
+        resources,
         document: text.into(),
         record,
         edit: Some(planned),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anneal_hcl_plan::{Action, Plan, ResourceChange};
 use anneal_hcl_value::{Step, Value, json};
-use anneal_plan::{MASK, MAX_VALUES_BYTES};
+use anneal_plan::{MASK, MAX_VALUES_BYTES, history};
 use anneal_planner::configuration::{InstanceAction, PlannedInstance};
 use anneal_proto::v1;
 
@@ -42,6 +42,15 @@ pub(crate) fn list(plan: &Plan, instances: &[PlannedInstance]) -> Vec<v1::Previe
         })
     }));
     resources
+}
+
+/// Returns the plan as its revision keeps it, with the quoted `secrets` masked too.
+pub(crate) fn record(
+    plan: &Plan,
+    instances: &[PlannedInstance],
+    secrets: &[String],
+) -> v1::RecordedPlan {
+    history::record(&list(plan, instances), secrets, history::REVISION_BYTES)
 }
 
 fn entry(planned: &PlannedInstance) -> v1::PreviewResource {

@@ -54,9 +54,6 @@ use crate::{
     resources, shared_objects, state_import, type_changes, unfinished_imports,
 };
 
-const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
-                               every object.\nTo read them all, pass -refresh=true.";
-
 /// The plugin selected for each provider. Each value is the JSON stored under `$program` in that
 /// provider's configuration.
 type PluginBuilds = BTreeMap<ProviderAddress, Json>;
@@ -275,6 +272,10 @@ impl Run<'_> {
         }
         let (mut document, mut resources) = (Vec::new(), Vec::new());
         let (mut extra_documents, mut reusable) = (Vec::new(), None);
+        let mut secrets = document::quoted_secrets(&plan, context, stored);
+        secrets.extend(file_secrets.all().cloned());
+        let passed = self.request.sandbox.run_credentials().into_iter();
+        secrets.extend(passed.flat_map(|run| run.masked.iter().cloned()));
         if let Some(reviewed) = reviewed {
             // No other plan may use these processes, and the engine is about to start its own.
             plugins.stop_on_drop();
@@ -294,16 +295,12 @@ impl Run<'_> {
             notes.extend(sources_note.clone());
             notes.extend(publishing.note());
             notes.extend(publishing.lifetime_note(self.request, self.configuration));
+            let observed_ms = self.request.stack.and_then(|it| it.observed_ms);
+            let observed_ms = observed_ms.filter(|_| record.run.trusts_observations);
             notes.extend(
-                record
-                    .run
-                    .trusts_observations
-                    .then(|| NO_REFRESH_NOTE.to_owned()),
+                observed_ms.map(|at_ms| document::drift_check_note(at_ms, record.run.time)),
             );
-            let mut secrets = document::quoted_secrets(&plan, context, stored);
-            secrets.extend(file_secrets.all().cloned());
-            let passed = self.request.sandbox.run_credentials().into_iter();
-            secrets.extend(passed.flat_map(|run| run.masked.iter().cloned()));
+            let mut secrets = secrets.clone();
             let is_for_viewers = self.request.header.is_for_viewers;
             secrets.retain(|secret| anneal_mask::is_masked_in_plan(secret, is_for_viewers));
             plan.mark_copied_secrets();
@@ -332,6 +329,14 @@ impl Run<'_> {
         }
         if !self.configuration.destroy {
             finished.last_outputs = outputs::last_values(&finished, &plan, &loaded.config, stored);
+        }
+        if reviewed.is_some() || reusable.is_some() {
+            plan.mark_copied_secrets();
+            document::mask_stored_secrets(&mut plan, stored);
+            finished.recorded = Some(v1::RecordedPlan {
+                changes: finished.summary.changes.clone(),
+                ..resources::record(&plan, &finished.instances, &secrets)
+            });
         }
         finished.modules = modules;
         finished.resources = resources;
@@ -522,6 +527,7 @@ impl Run<'_> {
             .then(|| self.directory.placement.to_owned());
         summary.has_changes |= !summary.deferred.is_empty() || new_host.is_some();
         ConfigurationPlan {
+            recorded: None,
             reusable: None,
             verified_ms: (refreshed && self.confirms_all_objects(plan, &changes))
                 .then(|| record.run.time.max(0).cast_unsigned().saturating_mul(1000)),

@@ -3,6 +3,7 @@
 //! A [`Plan`] is what a client sees, and a [`Record`] is what an apply is checked against. This
 //! crate knows neither language, and performs no I/O.
 
+pub mod history;
 mod record;
 
 pub use anneal_mask::MASK;

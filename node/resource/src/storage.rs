@@ -140,8 +140,7 @@ impl References {
 
     fn add_history(&mut self, rows: &Rows<'_>, stack: StackId) -> io::Result<()> {
         for (revision, row) in rows.revisions(stack)? {
-            self.blobs
-                .extend(row.head.into_iter().chain(row.parameters));
+            self.blobs.extend(row.blobs());
             let past = rows.past(stack, revision)?;
             past.iter()
                 .filter_map(|(_, desired)| desired.as_ref())

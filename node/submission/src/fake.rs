@@ -49,6 +49,7 @@ impl FakeStore {
     pub(crate) fn apply(&mut self, difference: Difference) {
         self.revision += 1;
         let before = RevisionRow {
+            record: None,
             head: self.head,
             parameters: self.parameters,
             options: self.options.clone(),

@@ -15,6 +15,7 @@ mod language;
 mod members;
 mod memory;
 mod metadata;
+pub mod note;
 mod plan;
 mod reader;
 mod receive;

@@ -202,7 +202,8 @@ fn size(difference: &Difference) -> usize {
     let set: usize = difference.set.iter().map(set_size).sum();
     let remove: usize = difference.remove.iter().map(removal_size).sum();
     let plan: usize = difference.consent.plan_items().iter().map(plan_size).sum();
-    set + remove + plan + blob_size(&difference.head) + blob_size(&difference.parameters)
+    let blobs = [&difference.head, &difference.parameters, &difference.record];
+    set + remove + plan + blobs.into_iter().map(blob_size).sum::<usize>()
 }
 
 fn blob_size(blob: &Option<Blob>) -> usize {

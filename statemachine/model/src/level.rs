@@ -215,6 +215,8 @@ pub enum Feature {
     /// Enables `StackOptions::lacks_check_credentials` and `Change::Stop`. The next plan of a
     /// configuration continues the work of a paused stack.
     JobRuns,
+    /// Enables `Difference::record`.
+    RevisionRecords,
 }
 
 impl Feature {
@@ -288,7 +290,8 @@ impl Feature {
             | Self::StepGroups
             | Self::QuotedSecrets
             | Self::RestoredFlag
-            | Self::JobRuns => 4,
+            | Self::JobRuns
+            | Self::RevisionRecords => 4,
         }
     }
 }

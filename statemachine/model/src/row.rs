@@ -532,6 +532,17 @@ pub struct RevisionRow {
     /// The request's trace context, as a W3C `traceparent`. Engines continue this trace when they
     /// execute the change.
     pub trace: Option<Text>,
+    /// Digest of the change's plan and note.
+    pub record: Option<Digest>,
+}
+
+impl RevisionRow {
+    /// Returns the blobs that this row keeps alive.
+    pub fn blobs(&self) -> impl Iterator<Item = Digest> + use<> {
+        [self.head, self.parameters, self.record]
+            .into_iter()
+            .flatten()
+    }
 }
 
 /// The progress of a staged change.

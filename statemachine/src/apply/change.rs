@@ -141,6 +141,7 @@ impl ApplyContext<'_> {
         let linked = difference
             .options
             .take_if(|options| self.state.has(Feature::Permits) && options.only_adds_link(before));
+        let record = difference.record.take();
         // Do not create a revision if the submission changes nothing. A plan with explicit actions
         // always gets a revision, which prevents the same plan from being applied twice.
         if difference == Difference::default()
@@ -155,7 +156,7 @@ impl ApplyContext<'_> {
             return Ok(true);
         }
         difference.options = difference.options.or(linked);
-        difference.consent = consent;
+        (difference.consent, difference.record) = (consent, record);
         let declared = check_difference(self.state, id, &difference, cause)?;
         let revision = self.revise(id, &difference, cause, declared);
         if is_queued {

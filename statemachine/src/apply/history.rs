@@ -46,10 +46,7 @@ impl ApplyContext<'_> {
         let retained = history.split_off(&Revision(through.0.saturating_add(1)));
         let old = std::mem::replace(history, retained);
         for (revision, history) in old {
-            for blob in [history.row.head, history.row.parameters]
-                .into_iter()
-                .flatten()
-            {
+            for blob in history.row.blobs() {
                 self.drop_blob(blob);
             }
             self.remove(RowKey::Revision(id, revision));

@@ -7,7 +7,7 @@ use crate::id::{InstanceId, RequestId, ResourceId, Revision, StackId, Text};
 use crate::outcome::{Outcome, StackBlocker};
 use crate::row::{DeletedStackRow, LastAction, RevisionRow, StackRow, StopReason};
 use crate::view::status::{can_progress, status_of};
-use crate::view::{PhaseCounts, Status};
+use crate::view::{MissingCounts, PhaseCounts, Status};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -34,6 +34,8 @@ pub struct StackView<'s> {
     pub lost_host: Option<&'s Text>,
     /// Number of instances with reported but unrepaired drift.
     pub drifted: usize,
+    /// Number of objects that are known to be gone.
+    pub missing: MissingCounts,
     /// Number of instances with an action that needs approval.
     pub held: usize,
 }
@@ -66,6 +68,7 @@ impl StateMachine {
             can_progress: can_progress(&self.state, stack),
             lost_host: self.state.lost_host(stack),
             drifted: stack.drifted.len() - stack.pending_replacements.len(),
+            missing: stack.missing,
             held: stack.held.len(),
         })
     }
@@ -205,6 +208,18 @@ impl StateMachine {
             items.map(|(name, _)| (*revision, name))
         });
         (is_complete && !stack.has_pending_changes()).then(|| names.collect())
+    }
+
+    /// Returns the retained revisions after the first that added, changed or removed the resource
+    /// `name`, oldest first, and for each whether the resource was declared before.
+    pub fn redefinitions(&self, id: StackId, name: &Text) -> Vec<(Revision, bool)> {
+        let history = self.state.stacks.get(&id).into_iter();
+        let history = history.flat_map(|stack| &stack.history);
+        let found = history.filter_map(|(revision, undo)| {
+            let (next, before) = undo.items.iter_from::<Text>(Bound::Included(name)).next()?;
+            (next == name).then(|| (*revision, before.is_some()))
+        });
+        found.collect()
     }
 
     /// Returns the trace context of a stack's latest change, if the change is traced.

@@ -425,7 +425,7 @@ fn insert_revision(
     row: RevisionRow,
 ) -> Result<(), LoadError> {
     let key = RowKey::Revision(id, revision);
-    for blob in [row.head, row.parameters].into_iter().flatten() {
+    for blob in row.blobs() {
         if !state.catalogue.has_blob(blob) {
             return Err(dangling(key, blob));
         }

@@ -267,7 +267,7 @@ fn check_content_references(rows: &Rows) -> Result<(), Violation> {
     for (key, value) in rows {
         match value {
             RowValue::Stack(row) => heads.extend(row.head.into_iter().chain(row.parameters)),
-            RowValue::Revision(row) => heads.extend(row.head.into_iter().chain(row.parameters)),
+            RowValue::Revision(row) => heads.extend(row.blobs()),
             RowValue::Resource(row) => {
                 if let Some(row) = &row.desired {
                     desired(row, &mut definitions);

@@ -189,8 +189,8 @@ impl Command {
         }
     }
 
-    /// Returns whether the command accepts `-o terraform-json`.
-    pub(crate) fn has_terraform_json(&self) -> bool {
+    /// Returns whether the command accepts `-o terraform-json` and `-o markdown`.
+    pub(crate) fn prints_plan(&self) -> bool {
         matches!(
             self,
             Self::Plan(_) | Self::Review(plan::review::Review::Show { .. })

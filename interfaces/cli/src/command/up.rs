@@ -78,6 +78,9 @@ pub(crate) struct Up {
 
     #[command(flatten)]
     pub(crate) options: StackOptions,
+
+    #[command(flatten)]
+    message: crate::note::MessageArg,
 }
 
 impl Up {
@@ -96,6 +99,7 @@ impl Up {
             Target::Stack(_) => return Err(target::no_template()),
             _ => {}
         }
+        ctx.note.set_message(&self.message);
         let options = self.imports.into();
         let mut request = PlanRequest::of_target(ctx, target, &self.inputs, options, self.options)?;
         request.submission.base_revision = self.base.base_revision;

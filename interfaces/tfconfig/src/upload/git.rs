@@ -98,7 +98,7 @@ impl GitIgnore {
 }
 
 /// Returns the commit and the branch of `repository`. Each is empty if unknown.
-pub(super) fn head(repository: &Path) -> (String, String) {
+pub(crate) fn head(repository: &Path) -> (String, String) {
     let ask = |arguments: &[&str]| {
         let mut command = git(repository);
         command.args(arguments);

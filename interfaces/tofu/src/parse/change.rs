@@ -47,7 +47,12 @@ pub(super) fn init(flags: &mut Flags) -> Outcome<Init> {
     let backend = flags.switch("backend")?.or(flags.switch("cloud")?) != Some(false);
     native.push(format!("--backend={backend}"));
     let force_copy = flags.is_set("force-copy")?;
+    let mut move_flags = Vec::new();
+    copy_values(flags, "pass-env", &mut move_flags);
+    copy_values(flags, "pass-file", &mut move_flags);
+    copy_optional(flags, "cluster-credentials", &mut move_flags);
     Ok(Init {
+        move_flags,
         plugin_dirs: flags.values("plugin-dir"),
         force_copy,
         reconfigure: native.iter().any(|flag| flag == "--reconfigure"),
@@ -63,6 +68,7 @@ pub(super) fn stack_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
     copy_value(flags, "lock-timeout", &mut native);
     flags.accept_lock()?;
     copy_value(flags, "stack", &mut native);
+    copy_value(flags, "message", &mut native);
     copy_value(flags, "parallelism", &mut native);
     copy_switches(flags, &["start-empty"], &mut native)?;
     copy_values(flags, "pass-env", &mut native);

@@ -56,7 +56,7 @@ pub(crate) fn page(
     Ok(v1::HistoryReply {
         revisions,
         next_page_token,
-        redefined: None,
+        ..Default::default()
     })
 }
 

@@ -48,6 +48,7 @@ mod resource;
 mod resources;
 mod restart;
 mod reviews;
+mod revision_records;
 mod secrets;
 mod settings;
 mod show;

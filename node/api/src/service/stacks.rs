@@ -16,7 +16,7 @@ use super::{
     Api,
     caller_credentials::with_credentials,
     forward::{CallRoute, route_call},
-    history, operations,
+    operations,
     outputs::OutputRenderer,
     reads::{begin_read, retry_if_stack_changed},
     reviews::Unplanned,
@@ -387,16 +387,7 @@ impl Stacks for Api {
     ) -> Result<Response<v1::HistoryReply>, Status> {
         let (message, disclosure) = authorize_read(request)?;
         let id = self.find_stack(message.stack.as_ref()).await?;
-        let mut page = self
-            .replica
-            .read(|state| history::page(state, id, &message))?;
-        if let Some(redactor) = self.redactor(id, disclosure) {
-            // `by` is not always a user name. For a revision that the cluster created
-            // automatically, the field holds a free-text reason, which needs redaction.
-            page.revisions
-                .iter_mut()
-                .for_each(|it| redactor.text(&mut it.by));
-        }
+        let page = self.read_history(id, message, disclosure).await?;
         Ok(Response::new(page))
     }
 

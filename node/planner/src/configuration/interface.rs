@@ -263,6 +263,8 @@ pub enum RecordedDrift {
 /// A planned and compiled configuration.
 #[derive(Debug)]
 pub struct ConfigurationPlan {
+    /// The plan as its revision keeps it. Absent for a preview that no apply can reuse.
+    pub recorded: Option<v1::RecordedPlan>,
     /// The new declaration, or `None` if the plan deletes the whole stack.
     pub compiled: Option<Compiled>,
     /// Declared resources that keep their stored definitions, because the plan defers them or does

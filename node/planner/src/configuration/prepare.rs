@@ -282,6 +282,8 @@ impl ConfigurationSources<'_> {
         if let Some(stack) = stack.filter(|_| is_partial) {
             check_unfinished_deletions_are_targeted(replica, stack, &plan, &difference)?;
         }
+        let (recorded, level) = (plan.recorded.take(), replica.feature_level());
+        difference.record = anneal_submission::note::revision_record(header, recorded, level)?;
         stage::check(&difference)?;
         identity::check_unique(replica, header, base.as_ref())?;
         Ok(PreparedConfiguration {

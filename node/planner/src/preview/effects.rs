@@ -21,6 +21,8 @@ use super::{
 /// when its plan is applied.
 #[derive(Debug, Default)]
 pub(crate) struct PlanEffects {
+    /// The plan as its revision keeps it.
+    pub(crate) recorded: Option<anneal_proto::v1::RecordedPlan>,
     /// The permits and directives of the plan. Below feature level 3, the lists of instances in the
     /// other fields are committed instead.
     pub(crate) items: Vec<PlanItem>,

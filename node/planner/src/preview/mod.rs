@@ -5,6 +5,7 @@
 
 mod accepted;
 mod accounts;
+mod actual;
 mod cascade;
 mod change;
 mod computed;
@@ -41,6 +42,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use anneal_definition::{Lookup, nested::RESOLVER_SUFFIX};
+use anneal_plan::history::{self, REVISION_BYTES};
 use anneal_plan::{Record, Reviewed};
 use anneal_proto::v1;
 use anneal_statemachine::{
@@ -302,7 +304,11 @@ impl PlanSources<'_> {
         };
         let mut planner = Planner::new(self.compiler, self.replica, prepared)?;
         planner.is_for_viewers = header.is_for_viewers;
-        let plan = planner.plan_all(&options)?;
+        let mut plan = planner.plan_all(&options)?;
+        let mut recorded = history::record(&plan.resources, &plan.short_secrets, REVISION_BYTES);
+        (recorded.resources).retain(|resource| !resource.name.ends_with(RESOLVER_SUFFIX));
+        import_by_id::label_imports(&imports, &mut recorded.resources);
+        plan.effects.recorded = Some(recorded);
         let id = with_effects(id, &plan.varying, &plan.value_digests);
         let effects = &plan.effects;
         let id = with_consent(id, header.verb(), &effects.approval, &effects.replace);

@@ -69,6 +69,8 @@ pub(super) struct Planner<'a> {
     pub(super) value_budget: Cell<usize>,
     /// The secrets to mask inside the public values that the plan displays.
     pub(super) quoted: RefCell<SecretSet>,
+    /// The quoted secrets that are too short for `quoted`. The revision's copy of the plan masks them.
+    pub(super) short_secrets: RefCell<std::collections::BTreeSet<String>>,
     /// Whether the plan's readers may not see secrets.
     pub(super) is_for_viewers: bool,
     pub(super) tokens: TokenCache,
@@ -168,6 +170,7 @@ impl<'a> Planner<'a> {
             refreshed: Some(RefreshCache::default()),
             value_budget: Cell::new(MAX_VALUES_BYTES),
             quoted: RefCell::default(),
+            short_secrets: RefCell::default(),
             is_for_viewers: false,
             tokens: TokenCache::default(),
         }

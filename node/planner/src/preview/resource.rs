@@ -8,7 +8,8 @@ use anneal_definition::{
 };
 use anneal_proto::v1;
 use anneal_provider_core::{
-    OnChange, PlanRequest, PlannedAction, Prior, PropertyPath, TypeSchema, Values, is_hosted,
+    OnChange, PlanRequest, PlannedAction, Prior, PropertyPath, TypeSchema, Values, activity,
+    is_hosted,
 };
 use anneal_resource::{
     config::declared_config,
@@ -307,6 +308,7 @@ impl Planner<'_> {
             unknown: &unknown.collect::<Vec<_>>(),
             config: &configured.config,
         };
+        let _operation = activity::begin(format_args!("planning a resource of type {type_name}"));
         match Handle::current().block_on(provider.plan(request)) {
             Ok(plan) => Ok((plan.action, plan.attributes)),
             Err(failure) => {
@@ -373,6 +375,8 @@ impl Planner<'_> {
         for secret in secrets {
             if anneal_mask::is_masked_in_plan(&secret, self.is_for_viewers) {
                 self.quoted.borrow_mut().add(&secret);
+            } else {
+                self.short_secrets.borrow_mut().insert(secret);
             }
         }
     }

@@ -69,6 +69,8 @@ pub(super) struct StackPlan {
     /// Whether the plan refreshed all of the stack's objects from their providers.
     pub(super) is_refreshed: bool,
     pub(super) warnings: Vec<v1::Problem>,
+    /// The secrets that `resources` shows only to operators.
+    pub(super) short_secrets: Vec<String>,
 }
 
 /// A summary of a stored resource, sufficient to decide whether the resource must be planned or can
@@ -226,6 +228,7 @@ impl<'a> Planner<'a> {
             unknown_groups: unknown,
             is_refreshed: refresh == Refresh::All && failures.is_empty(),
             warnings: Vec::new(),
+            short_secrets: Vec::from_iter(self.short_secrets.take()),
         };
         for (name, (change, type_name)) in self.planned {
             plan.add(&name, &type_name, change);

@@ -23,6 +23,7 @@ use std::{sync::Arc, time::Duration};
 use anneal_definition::Limits;
 use anneal_memory::MemoryMonitor;
 use anneal_proto::v1;
+use anneal_provider_core::activity;
 use anneal_resource::{imports, storage::StorageMeter};
 use anneal_statemachine::{
     command::{Change, ChangeStack, CommandKind, Difference, Import, StackAction},
@@ -249,7 +250,8 @@ impl Submitter {
         if header.configuration.is_some() {
             return self.apply_configuration(context, received).await;
         }
-        let (mut prepared, effects) = self.prepare(context.clone(), Arc::clone(received)).await?;
+        let (mut prepared, mut effects) =
+            self.prepare(context.clone(), Arc::clone(received)).await?;
         let change = match (&prepared.base, header.verb()) {
             (None, _) => ChangeKind::Create,
             (Some(current), v1::Verb::Delete) => {
@@ -276,6 +278,8 @@ impl Submitter {
             prepared.difference.action = Some(StackAction::Restore);
         }
         prepared.difference.consent = unplanned_consent(&self.replica, header, &prepared);
+        let plan = effects.as_mut().and_then(|effects| effects.recorded.take());
+        prepared.difference.record = anneal_submission::note::revision_record(header, plan, level)?;
         self.check_level(&prepared.difference)?;
         self.check_imports(&prepared.difference.imports)?;
         if let Some(current) = &prepared.base {
@@ -383,7 +387,9 @@ impl Submitter {
         checks: ConstraintChecks,
         received: &Arc<ReceivedSubmission>,
     ) -> Result<Vec<v1::Problem>, SubmitError> {
+        let checking = activity::begin("checking custom constraints");
         let results = checks.run().await;
+        drop(checking);
         if results.is_empty() {
             return Ok(Vec::new());
         }
@@ -541,6 +547,7 @@ impl Submitter {
         namespace: &str,
         name: &str,
     ) -> Result<(), SubmitError> {
+        let _operation = activity::begin("waiting for an earlier change of this stack");
         let mut applied = self.replica.applied();
         let drained = async {
             while self

@@ -182,6 +182,7 @@ fn from_difference(difference: &Difference) -> proto::Difference {
         remove: parts::texts(&difference.remove),
         head: difference.head.as_ref().map(blob),
         parameters: difference.parameters.as_ref().map(blob),
+        record: difference.record.as_ref().map(blob),
         options: difference.options.as_ref().map(parts::options),
         imports: parts::imports(&difference.imports),
         action: operation::action(difference.action),
@@ -216,6 +217,7 @@ fn read_difference(difference: Option<proto::Difference>) -> Result<Difference, 
         imports: parts::read_imports(difference.imports),
         action: operation::read_action(difference.action)?,
         automatic: difference.goes_on,
+        record: difference.record.map(read_blob).transpose()?,
         consent: match difference.plan {
             Some(plan) => Consent::Permits(Box::new(permit::read_plan(plan)?)),
             None => consent::read_consent(

@@ -371,6 +371,7 @@ fn revision(row: &RevisionRow) -> proto::RevisionRow {
         rollback_to: row.rollback_to.map(|revision| revision.0),
         by: parts::optional_text(&row.author),
         trace: parts::optional_text(&row.trace),
+        record: row.record.as_ref().map(parts::digest),
     }
 }
 
@@ -386,6 +387,7 @@ fn read_revision(row: proto::RevisionRow) -> Result<RevisionRow, DecodeError> {
         rollback_to: row.rollback_to.map(Revision),
         author: parts::read_optional_text(row.by),
         trace: parts::read_optional_text(row.trace),
+        record: parts::read_optional_digest(row.record)?,
     })
 }
 

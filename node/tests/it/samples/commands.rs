@@ -402,6 +402,16 @@ fn changes() -> Vec<(&'static str, CommandKind)> {
                 },
             },
         ),
+        (
+            "change_recorded",
+            Change::Update {
+                base,
+                difference: Difference {
+                    record: Some(blob(5)),
+                    ..Difference::new(Consent::Submission)
+                },
+            },
+        ),
         ("change_abandon", Change::Abandon { base: Some(base) }),
         ("change_begin_check", Change::BeginCheck),
         (
@@ -484,6 +494,7 @@ fn difference() -> Difference {
         imports: Vec::new(),
         action: None,
         automatic: false,
+        record: None,
         consent: Consent::Submission,
     }
 }

@@ -153,9 +153,14 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
         rollback_to: Some(Revision(1)),
         author: None,
         trace: None,
+        record: None,
     };
     let with_author = RevisionRow {
         author: Some("ann@desk".into()),
+        ..revision.clone()
+    };
+    let recorded = RevisionRow {
+        record: Some(digest(5)),
         ..revision.clone()
     };
     let traced = RevisionRow {
@@ -302,6 +307,11 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
             "revision_traced",
             RowKey::Revision(STACK, Revision(5)),
             RowValue::Revision(traced.into()),
+        ),
+        (
+            "revision_recorded",
+            RowKey::Revision(STACK, Revision(6)),
+            RowValue::Revision(recorded.into()),
         ),
         ("past_renamed", past_key(), past(Some(renamed.into()))),
         ("past", past_key(), past(Some(desired().into()))),

@@ -280,6 +280,8 @@ pub struct Difference {
     pub automatic: bool,
     /// The deletions and replacements that the change consents to.
     pub consent: Consent,
+    /// The plan and the note that the revision keeps. By itself, a record creates no revision.
+    pub record: Option<Blob>,
 }
 
 /// An empty change that permits no destruction. Whoever proposes a change must state its consent.
@@ -301,6 +303,7 @@ impl Difference {
             imports: Vec::new(),
             action: None,
             automatic: false,
+            record: None,
             consent,
         }
     }

@@ -1,7 +1,7 @@
 //! Creates revisions: updates the stack-level state and applies the resource changes.
 
 use crate::apply::change::RevisionCause;
-use crate::command::{Consent, Difference, StackAction};
+use crate::command::{Blob, Consent, Difference, StackAction};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{RequestId, Revision, StackId, Text};
@@ -57,8 +57,9 @@ impl ApplyContext<'_> {
             rollback_to,
             author: self.author.clone(),
             trace: self.trace.clone(),
+            record: None,
         };
-        self.record_revision(id, revision, undo);
+        self.record_revision(id, revision, undo, difference.record.as_ref());
         self.replace_head_and_parameters(id, difference);
         let wall_ms = self.stamp.wall_ms;
         let row = self.edit_stack(id);
@@ -133,9 +134,19 @@ impl ApplyContext<'_> {
     /// The record refers to the previous parameters and template head (the template without its
     /// resources). Their reference counts are incremented, so that they remain available for a
     /// rollback.
-    fn record_revision(&mut self, id: StackId, revision: Revision, row: RevisionRow) {
-        for blob in [row.head, row.parameters].into_iter().flatten() {
+    fn record_revision(
+        &mut self,
+        id: StackId,
+        revision: Revision,
+        mut row: RevisionRow,
+        record: Option<&Blob>,
+    ) {
+        for blob in row.blobs() {
             self.hold_blob(blob);
+        }
+        if let Some(record) = record.filter(|_| self.state.has(Feature::RevisionRecords)) {
+            self.intern_blob(record);
+            row.record = Some(record.digest);
         }
         self.put(
             RowKey::Revision(id, revision),

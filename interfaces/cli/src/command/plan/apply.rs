@@ -142,6 +142,8 @@ impl Apply {
     async fn apply_saved(&self, ctx: &CliContext, path: &Path) -> Outcome {
         let (change, flags) = (&self.change, &self.configuration);
         let mut saved = file::read(path)?;
+        ctx.note.set_message(&change.message);
+        ctx.note.continue_saved(saved.header.note.as_ref());
         let request = saved.template_request();
         // A saved plan already contains its inputs, so reject flags that set inputs.
         //
@@ -316,6 +318,7 @@ impl Destroy {
                 kept: Default::default(),
                 imports: Default::default(),
                 state: Default::default(),
+                message: Default::default(),
                 options: StackOptions {
                     parallelism: self.parallelism,
                     ..StackOptions::default()

@@ -84,6 +84,9 @@ pub(crate) struct ChangeArgs {
 
     #[command(flatten)]
     pub(super) options: StackOptions,
+
+    #[command(flatten)]
+    pub(super) message: crate::note::MessageArg,
 }
 
 impl Selection {
@@ -202,6 +205,7 @@ impl ChangeArgs {
         purpose: Purpose,
     ) -> Outcome<(Session, PlanRequest)> {
         self.state.reject_for_template()?;
+        ctx.note.set_message(&self.message);
         if self.refresh_only {
             let problem = "--refresh-only needs a directory of .tf files\n  to read the objects of \
                            a template, run: anneal stack check STACK";

@@ -24,7 +24,7 @@ pub(crate) use self::driver::Driver;
 use self::file::SavedPlan;
 pub(crate) use self::file::is_configuration_plan;
 use self::request::PlanRequest;
-use crate::cli::{OutputChoice, OutputFormat};
+use crate::cli::OutputChoice;
 use crate::client_error::{failure, with_sources};
 use crate::command::configuration::PlanFlags;
 use crate::command::target::Target;
@@ -146,10 +146,12 @@ async fn save_and_print(
     let (has_changes, deleted) = (plan.has_changes(), plan.summary.delete);
     if let Some((_, path)) = out {
         let cluster_id = cluster_id(session).await?;
-        file::write(path, &SavedPlan::of_template(cluster_id, &plan, request))?;
+        let mut saved = SavedPlan::of_template(cluster_id, &plan, request);
+        saved.header.note = Some(ctx.note.get());
+        file::write(path, &saved)?;
     }
     let printed = request.print(ctx, plan).and_then(|()| match out {
-        Some((path, _)) if ctx.format() == OutputFormat::Table => {
+        Some((path, _)) if ctx.output_choice() == OutputChoice::Table => {
             print_saved(ctx, request.stack(), path)
         }
         _ => Ok(()),

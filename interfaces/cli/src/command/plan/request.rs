@@ -19,6 +19,7 @@ use crate::locate;
 use crate::output::events::EventColumns;
 use crate::output::problems::{self, Sources};
 use crate::output::{self, Out, plan, plan_json};
+use crate::plan_status::{self, PlanStatus, VERIFYING};
 use crate::submission::TemplateBundle;
 
 /// The inputs of a plan. Applying the plan sends the same inputs again, with the plan's id.
@@ -73,6 +74,7 @@ impl PlanRequest {
             Target::Template { file, .. } => Some(file.clone()),
             _ => None,
         };
+        file.iter().for_each(|file| ctx.note.set_source(file));
         let (bundle, name, named_after) = match target {
             Target::Template {
                 file,
@@ -187,9 +189,10 @@ impl PlanRequest {
         Ok(plan)
     }
 
-    /// Requests the plan without printing anything.
+    /// Requests the plan, and prints only its progress.
     pub(crate) async fn fetch(&self, client: &Client) -> Result<ComputedPlan, Error> {
-        let mut preview = client.plan(&self.submission, &self.options).await?;
+        let status = PlanStatus::follow(client);
+        let mut preview = status.client.plan(&self.submission, &self.options).await?;
         let mut resources = Vec::new();
         while let Some(resource) = preview.next().await? {
             resources.push(resource);
@@ -212,7 +215,12 @@ impl PlanRequest {
             }
             OutputFormat::Table => {
                 self.warn(&plan.summary.warnings);
-                out.text(&plan.render())?;
+                let mut text = plan.render();
+                if ctx.output_choice() == crate::cli::OutputChoice::Markdown {
+                    text =
+                        output::markdown::plan(&plan.stack, &plan.summary, &plan.resources, &text);
+                }
+                out.text(&text)?;
             }
         }
         out.finish()
@@ -291,7 +299,8 @@ impl PlanRequest {
             is_last: true,
         };
         let send = async {
-            let reply = (driver.session.client.apply(&submission, &self.options)).await?;
+            let reply = driver.session.client.apply(&submission, &self.options);
+            let reply = plan_status::during(VERIFYING, reply).await?;
             self.record_place(driver.ctx);
             Ok(reply)
         };

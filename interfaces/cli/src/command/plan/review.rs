@@ -24,6 +24,7 @@ use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
 use crate::output::listing::Listing;
 use crate::output::own_changes::OwnChanges;
 use crate::output::{self, Out, review};
+use crate::plan_status::{self, VERIFYING};
 
 /// The size of the largest review that a member accepts, in bytes. A larger request would fail with
 /// a transport error.
@@ -307,6 +308,7 @@ pub(super) async fn request(
     message.lifetime_ms = lifetime_ms.try_into().unwrap_or(u64::MAX);
     let request_id = RequestId::fresh();
     let created = session.client.create_review(&request_id, message);
+    let created = plan_status::during("computing the plan", created);
     let details = session
         .unless_interrupted(created)
         .await?
@@ -347,7 +349,8 @@ async fn apply(
         }
     }
     let request_id = RequestId::fresh();
-    let reply = session.unless_interrupted(client.apply_review(&request_id, message));
+    let reply = plan_status::during(VERIFYING, client.apply_review(&request_id, message));
+    let reply = session.unless_interrupted(reply);
     let reply = reply.await?.map_err(rejection)?;
     let goal = match (reviewed.deletes_stack, reply.revision) {
         (true, _) => Goal::Deleted,
@@ -387,6 +390,9 @@ fn print(ctx: &CliContext, details: v1::ReviewDetails) -> Outcome {
     let mut out = Out::new();
     match ctx.format() {
         OutputFormat::Json => out.json(&review::details_json(details))?,
+        OutputFormat::Table if ctx.output_choice() == OutputChoice::Markdown => {
+            out.text(&output::markdown::review(&details))?;
+        }
         OutputFormat::Table => {
             let text = review::render(&details);
             out.text(&anneal_tofu::text::plan(ctx.compatible, &text))?;

@@ -69,7 +69,7 @@ impl Redactor {
                 Some(Item::Document(part)) if part.kind() == Kind::Messages => {
                     messages.extend_from_slice(&part.data);
                 }
-                Some(Item::Document(_)) | None => {}
+                Some(Item::Document(_) | Item::Progress(_)) | None => {}
             }
             !matches!(item.item, Some(Item::Document(_)))
         });
@@ -88,6 +88,23 @@ impl Redactor {
             }));
         }
         items
+    }
+
+    /// Masks the secrets in addresses, whose instance keys may be computed from a secret.
+    pub(in crate::service) fn plan_progress(&self, progress: &mut v1::PlanProgress) {
+        progress.running.iter_mut().for_each(|it| self.text(it));
+    }
+
+    /// Also masks `by`, which holds a free-text reason if the cluster has created the revision.
+    pub(in crate::service) fn revision(&self, revision: &mut v1::Revision) {
+        for resource in revision.plan.iter_mut().flat_map(|it| &mut it.resources) {
+            self.load_resource(&resource.name);
+            self.planned_resource(resource);
+        }
+        self.text(&mut revision.by);
+        if let Some(note) = &mut revision.note {
+            self.text(&mut note.message);
+        }
     }
 
     fn plan_summary(&self, summary: &mut v1::PreviewSummary) {

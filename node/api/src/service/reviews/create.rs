@@ -2,12 +2,14 @@
 
 use std::{io::Read as _, sync::Arc};
 
+use anneal_plan::history;
 use anneal_proto::v1::{self, ReviewState, plan_document, text_part::Kind};
 use anneal_statemachine::{StateMachine, level::Feature};
 use anneal_submission::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
 use anneal_telemetry::clock::now_ms;
 use bytes::Bytes;
 use flate2::{Compression, read::GzEncoder};
+use prost::Message as _;
 use tonic::Status;
 
 use super::{
@@ -54,6 +56,8 @@ impl Api {
         omit_credentials(&mut submission, &received);
         let header = received.header.clone();
         request_id(&header.request_id).map_err(to_status)?;
+        let note = header.note.clone().unwrap_or_default();
+        anneal_submission::note::check(&note).map_err(to_status)?;
         let entries = self
             .replica
             .read(|state| Entry::list(state, Some(&header.namespace)));
@@ -76,6 +80,10 @@ impl Api {
         } = self.plan_for_review(received).await?;
         let summary = plan.summary.clone().unwrap_or_default();
         bind(&mut submission, &summary, record)?;
+        let recorded = v1::RecordedPlan {
+            changes: summary.changes.clone(),
+            ..history::record(&plan.resources, &[], history::REVIEW_BYTES)
+        };
         let created_ms = now_ms();
         let entry = Entry {
             review: v1::Review {
@@ -91,6 +99,9 @@ impl Api {
                 changes: summary.changes,
                 namespace: header.namespace,
                 stack: header.name,
+                message: note.message,
+                commit: note.commit,
+                branch: note.branch,
                 ..Default::default()
             },
             stored: v1::StoredReview {
@@ -98,6 +109,7 @@ impl Api {
                 stack_id,
                 base_revision: summary.base_revision,
                 credentials_version,
+                recorded_plan: recorded.encode_to_vec().into(),
                 last_request_id: header.request_id,
                 ..Default::default()
             },
@@ -183,6 +195,7 @@ fn normalize(mut submission: v1::SubmitWhole) -> v1::SubmitWhole {
     submission.texts.retain(|it| it.kind() != Kind::PlanRecord);
     let header = submission.header.get_or_insert_default();
     (header.plan_id, header.in_full) = (None, false);
+    header.reports_progress = false;
     if let Some(configuration) = &mut header.configuration {
         (configuration.color, configuration.terraform_json) = (false, false);
         configuration.extra_documents.clear();

@@ -83,6 +83,8 @@ impl Change {
         workspace: Option<&str>,
     ) -> Outcome<Self> {
         check_flags(args)?;
+        ctx.note.set_message(&args.message);
+        ctx.note.set_source(directory);
         args.state.reject_directory()?;
         let (state_file, limits) = (args.state.file(), ctx.template_limits());
         let state = state_file.map(|path| read_document(path, &limits));
@@ -177,6 +179,7 @@ impl Change {
         let upload = prepared.files.into_iter();
         request.files = upload.map(|(name, data)| Text::new(name, data)).collect();
         request.credentials = credentials;
+        request.header.note = Some(ctx.note.get());
         request.terraform_state = state;
         request.header.options = Some(args.options.clone().into());
         request.header.replace.clone_from(&args.replace);

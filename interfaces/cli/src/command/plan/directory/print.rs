@@ -48,6 +48,17 @@ pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) 
                 resources,
             ))?;
         }
+        OutputChoice::Markdown => {
+            let mut text = String::from_utf8_lossy(&plan.document).into_owned();
+            text.extend(note.take().map(|note| format!("\nNote: {note}")));
+            let stack = change.request.stack();
+            out.text(&output::markdown::plan(
+                &stack,
+                &plan.summary,
+                &plan.resources,
+                &text,
+            ))?;
+        }
         OutputChoice::Table => {
             let has_color = has_setting(&change.request, |it| it.color);
             write_text(ctx, &mut out, &plan.document, has_color)?;

@@ -1,0 +1,113 @@
+//! Formats a plan as a comment for a pull request.
+//!
+//! Every text that a user controls is inside a code block that the text cannot close, so it makes no
+//! link, mention or markup.
+
+use anneal_client::{StackName, v1};
+
+use super::{address, plan, review, text};
+
+/// Maximum size of the plan's text, in bytes. GitHub accepts comments of 65,536 characters.
+const MAX_TEXT_BYTES: usize = 50_000;
+/// Maximum size of each list above the plan, in bytes.
+const MAX_LIST_BYTES: usize = 4_000;
+
+/// Formats a plan whose form for a terminal is `rendered`.
+pub fn plan(
+    stack: &StackName,
+    summary: &v1::PreviewSummary,
+    resources: &[v1::PreviewResource],
+    rendered: &str,
+) -> String {
+    let changes = if plan::has_changes(summary) {
+        summary.changes.as_str()
+    } else {
+        "no changes"
+    };
+    // The names of stacks and namespaces contain no backtick.
+    let mut out = format!("### Plan for `{stack}`: {changes}\n\n");
+    let destroyed = String::from_iter(resources.iter().filter_map(destruction));
+    let warnings = summary.warnings.iter();
+    let warnings = String::from_iter(warnings.map(|warning| format!("{}\n", warning.message)));
+    for (title, list) in [("This plan destroys", destroyed), ("Warnings", warnings)] {
+        if !list.is_empty() {
+            out += &format!("**{title}:**\n\n{}\n", code_block(&list, MAX_LIST_BYTES));
+        }
+    }
+    let block = code_block(rendered, MAX_TEXT_BYTES);
+    out + &format!("<details><summary>Show the plan</summary>\n\n{block}\n</details>\n")
+}
+
+/// Formats a review, with its plan.
+pub fn review(details: &v1::ReviewDetails) -> String {
+    let review = details.review.clone().unwrap_or_default();
+    let open = details.plan.clone().unwrap_or_default();
+    let summary = open.summary.unwrap_or_else(|| v1::PreviewSummary {
+        changes: review.changes.clone(),
+        has_changes: true,
+        ..Default::default()
+    });
+    let closed = details.recorded_plan.as_ref();
+    let resources = closed.map_or(&open.resources, |plan| &plan.resources);
+    plan(
+        &review::stack(&review),
+        &summary,
+        resources,
+        &review::render(details),
+    )
+}
+
+/// Returns a line for `resource` if the plan may destroy one of its objects.
+fn destruction(resource: &v1::PreviewResource) -> Option<String> {
+    let effect = match resource.action.as_str() {
+        _ if resource.nests => return None,
+        "delete" => "deleted",
+        _ if resource.may_be_replaced => "may be replaced",
+        "replace" => "replaced",
+        _ if resource.may_be_deleted => "may be deleted",
+        _ if resource.delete_replaced > 0 => "its replaced object is deleted",
+        _ => return None,
+    };
+    let name = text::one_line(&address::with_addresses(&resource.name));
+    Some(format!("{name} ({effect})\n"))
+}
+
+/// Returns `content` in a code block, followed by a warning if `content` exceeds `limit` bytes.
+fn code_block(content: &str, limit: usize) -> String {
+    let content = text::printable(content.trim_matches('\n'));
+    let shown = &content[..content.floor_char_boundary(limit)];
+    let longest = shown.split(|c| c != '`').map(str::len).max();
+    let fence = "`".repeat(longest.unwrap_or_default().max(2) + 1);
+    let mut block = format!("{fence}text\n{shown}\n{fence}\n");
+    if shown.len() < content.len() {
+        let omitted = content.len() - shown.len();
+        block += &format!(
+            "\n**Incomplete:** {omitted} more bytes do not fit in a comment. To see them, repeat \
+             the command without `-o markdown`.\n"
+        );
+    }
+    block
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_cannot_leave_its_code_block() {
+        let hostile = "````\n</details> @team [a](b)";
+        assert_eq!(
+            code_block(hostile, 100),
+            format!("`````text\n{hostile}\n`````\n")
+        );
+    }
+
+    #[test]
+    fn long_text_is_cut_visibly() {
+        let block = code_block("aéb", 2);
+        assert!(
+            block.starts_with("```text\na\n```\n\n**Incomplete:** 3 more"),
+            "{block}"
+        );
+    }
+}
