@@ -10,6 +10,8 @@ mod configuration;
 pub mod link;
 #[doc(hidden)]
 pub mod passed;
+#[doc(hidden)]
+pub mod progress;
 
 /// The id given to a signal that a scaling policy receives while its stack is suspended. A signal
 /// with this id never triggers scaling.

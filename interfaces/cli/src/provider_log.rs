@@ -42,6 +42,11 @@ pub(crate) fn read_settings() {
     }
 }
 
+/// Returns whether the variables send the logs to standard error.
+pub(crate) fn uses_stderr() -> bool {
+    SETTINGS.get().is_some_and(|it| it.path.is_none())
+}
+
 /// The task that copies the logs.
 pub(crate) struct LogFollower {
     stop: oneshot::Sender<()>,

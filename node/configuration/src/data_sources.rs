@@ -15,6 +15,7 @@ use anneal_hcl_plan::{
 use anneal_hcl_value::schema::{FunctionSchema, Schema};
 use anneal_hcl_value::{Type, Value, json};
 use anneal_planner::configuration::DATA_SOURCES;
+use anneal_provider_core::activity::Activity;
 
 use crate::pin;
 use crate::remote_state::{self, FileSecrets, SourceStacks};
@@ -156,6 +157,9 @@ impl Providers for Recorder<'_> {
         let mut responses = self.read_plugins(forwarded.collect()).into_iter();
         let respond =
             |(request, key, reviewed, is_forwarded): (&ReadRequest, Option<String>, _, bool)| {
+                let is_builtin = request.provider.config.provider.is_builtin();
+                let _operation =
+                    is_builtin.then(|| Activity::current().begin_read(&request.address));
                 // Always read the outputs of a stack or a backend afresh. The results saved by the
                 // preview are sent back by the client, which could have altered them.
                 if let Some(response) = self.sources.read(request, self.copies) {

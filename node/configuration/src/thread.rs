@@ -5,6 +5,7 @@ use std::time::Duration;
 use std::{panic, thread};
 
 use anneal_definition::{Budget, Limits};
+use anneal_provider_core::activity::Activity;
 use anneal_submission::SubmitError;
 use rustix::process::{Pid, getpriority_process, setpriority_process};
 use rustix::thread::gettid;
@@ -25,13 +26,13 @@ pub(crate) fn on_large_stack<T: Send>(
     yields: bool,
     job: impl FnOnce() -> T + Send,
 ) -> Result<T, SubmitError> {
-    let budget = Budget::child(limits);
+    let (budget, activity) = (Budget::child(limits), Activity::current());
     let (running, progress) = channel();
     let run = || {
         // Dropped when the job ends.
         let running = running;
         let _ = running.send(gettid());
-        budget.run(job)
+        activity.sync_scope(|| budget.run(job))
     };
     thread::scope(|scope| {
         let thread = thread::Builder::new()

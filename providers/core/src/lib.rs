@@ -9,6 +9,8 @@
 
 #![warn(missing_docs)]
 
+#[doc(hidden)]
+pub mod activity;
 pub mod agent;
 mod aliases;
 pub mod blocking;

@@ -28,6 +28,7 @@ use anneal_hcl_plan::{
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_hcl_value::Value;
 use anneal_hcl_value::schema::{FunctionSchema, Schema};
+use anneal_provider_core::activity::{self, Activity};
 use anneal_terraform::SchemaKind;
 use futures_util::{StreamExt as _, stream};
 use tokio::runtime::Runtime;
@@ -282,6 +283,7 @@ impl Providers for Plugins {
     }
 
     fn configure(&self, instance: &ProviderInstance, config: &Value) -> Response<()> {
+        let _operation = activity::begin(format_args!("configuring {instance}"));
         self.single(async |reporter| {
             let plugin = self.plugin(&instance.config.provider)?;
             let schemas = plugin.schemas().await?;
@@ -295,6 +297,7 @@ impl Providers for Plugins {
 
     fn validate(&self, requests: &[ValidateRequest]) -> Vec<Response<()>> {
         self.batch(requests, async |request, reporter| {
+            let _operation = activity::begin(format_args!("validating {}", request.address));
             let call = self.unconfigured(&request.provider.config.provider).await?;
             call.validate(request, reporter).await
         })
@@ -302,6 +305,7 @@ impl Providers for Plugins {
 
     fn upgrade(&self, requests: &[UpgradeRequest]) -> Vec<Response<Value>> {
         self.batch(requests, async |request, reporter| {
+            let _operation = activity::begin(format_args!("loading {}", request.address));
             self.configured(&request.provider)
                 .await?
                 .upgrade(request, reporter)
@@ -311,6 +315,7 @@ impl Providers for Plugins {
 
     fn refresh(&self, requests: &[RefreshRequest]) -> Vec<Response<ProviderObject>> {
         self.batch(requests, async |request, reporter| {
+            let _operation = Activity::current().begin_read(&request.address);
             self.configured(&request.provider)
                 .await?
                 .refresh(request, self.reuses_reads, reporter)
@@ -320,6 +325,7 @@ impl Providers for Plugins {
 
     fn plan(&self, requests: &[PlanRequest]) -> Vec<Response<PlannedObject>> {
         self.batch(requests, async |request, reporter| {
+            let _operation = activity::begin(format_args!("planning {}", request.address));
             self.configured(&request.provider)
                 .await?
                 .plan(request, reporter)
@@ -329,6 +335,7 @@ impl Providers for Plugins {
 
     fn read(&self, requests: &[ReadRequest]) -> Vec<Response<Value>> {
         self.batch(requests, async |request, reporter| {
+            let _operation = Activity::current().begin_read(&request.address);
             let call = self.configured(&request.provider).await?;
             match request.address.resource.mode {
                 ResourceMode::Ephemeral => call.open_ephemeral(request, reporter).await,
@@ -339,6 +346,7 @@ impl Providers for Plugins {
 
     fn import(&self, requests: &[ImportRequest]) -> Vec<Response<ProviderObject>> {
         self.batch(requests, async |request, reporter| {
+            let _operation = activity::begin(format_args!("looking up {}", request.address));
             self.configured(&request.provider)
                 .await?
                 .import(request, reporter)

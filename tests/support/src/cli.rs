@@ -36,6 +36,8 @@ pub fn isolated_command(program: impl AsRef<Path>) -> Command {
     for variable in USER_SETTINGS {
         command.env_remove(variable);
     }
+    // Progress lines would make the output depend on the load of the machine.
+    command.env("ANNEAL_PROGRESS_INTERVAL", "0");
     command
 }
 

@@ -4,6 +4,7 @@
 
 mod delegation;
 mod drift_monitor;
+mod progress;
 mod stored_files;
 
 use std::{
@@ -18,7 +19,10 @@ use std::{
 };
 
 use anneal_planner::submitter::{SubmitOutcome, preview};
-use anneal_proto::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk};
+use anneal_proto::{
+    progress::first_result,
+    v1::{self, stacks_client::StacksClient, submit_chunk::Chunk},
+};
 use anneal_statemachine::{StateMachine, access::Role, id::Revision, level::Feature};
 use anneal_submission::{ReceivedSubmission, SubmissionReceiver, SubmitError, Unavailable};
 use tokio::{task::spawn_blocking, time::timeout};
@@ -26,7 +30,7 @@ use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming, transport::Channel};
 
 pub(super) use self::stored_files::find_stored_files;
-use self::{delegation::Delegation, stored_files::read_omitted_files};
+use self::{delegation::Delegation, progress::Reports, stored_files::read_omitted_files};
 use super::{
     Api,
     access::{grant_to_proto, planner_needs_upgrade},
@@ -117,14 +121,19 @@ impl Api {
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
     ) -> Result<Response<PreviewItems>, Status> {
-        self.until_stopped(Box::pin(self.route_preview(request)))
-            .await
+        let api = self.clone();
+        let items = progress::respond(|reports| async move {
+            let preview = Box::pin(api.route_preview(request, reports));
+            api.until_stopped(preview).await
+        });
+        items.await.map(Response::new)
     }
 
     async fn route_preview(
         &self,
         request: Request<Streaming<v1::SubmitChunk>>,
-    ) -> Result<Response<PreviewItems>, Status> {
+        reports: Reports,
+    ) -> Result<PreviewItems, Status> {
         let delegation = Delegation::from_request(&self.replica, &request)?;
         if delegation.is_none()
             && let CallRoute::Forward(leader) =
@@ -132,24 +141,35 @@ impl Api {
         {
             let send = |channel, chunks| async move {
                 let mut client = StacksClient::new(channel).max_decoding_message_size(usize::MAX);
-                client.preview(chunks).await
+                let mut items = client.preview(chunks).await?.into_inner();
+                // Wait for the plan here, where a lost connection counts as the loss of the leader.
+                let first = first_result(&mut items, |it| drop(reports.send_replace(it))).await?;
+                Ok(Response::new(tokio_stream::once(Ok(first)).chain(items)))
             };
             let response = self.forward_submission(leader, request, send).await?;
-            return Ok(Response::new(Box::pin(response.into_inner())));
+            return Ok(Box::pin(response.into_inner()));
         }
-        let received = self.receive(request).await?;
+        let mut received = self.receive(request).await?;
         begin_read(&self.replica, false).await?;
         let memory = received.memory.clone();
-        let items = match delegation {
-            Some(delegation) => self.plan_for_leader(delegation, received).await?,
-            None => self.preview_for_caller(received).await?,
+        let reports_progress = std::mem::take(&mut received.header.reports_progress);
+        let header = reports_progress.then(|| received.header.clone());
+        let plan = Box::pin(async {
+            match delegation {
+                Some(delegation) => self.plan_for_leader(delegation, received).await,
+                None => self.preview_for_caller(received).await,
+            }
+        });
+        let items = match header {
+            Some(header) => self.report_progress(&header, &reports, plan).await?,
+            None => plan.await?,
         };
         let items = items.into_iter().map(move |item| {
             // Keep the memory reservation until the last item is sent.
             let _ = &memory;
             Ok(item)
         });
-        Ok(Response::new(Box::pin(tokio_stream::iter(items))))
+        Ok(Box::pin(tokio_stream::iter(items)))
     }
 
     pub(super) async fn preview_as_leader(

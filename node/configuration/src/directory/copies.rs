@@ -11,6 +11,7 @@ use anneal_file_lock::FileLock;
 use anneal_planner::configuration::{DirectoryStore, FileId};
 use anneal_proto::v1;
 use anneal_provider_core::Sandbox;
+use anneal_provider_core::activity;
 
 use super::cache::Cache;
 use super::head::Pin;
@@ -83,7 +84,10 @@ impl<'a> Copies<'a> {
         mut pin: Option<&Pin>,
     ) -> io::Result<Self> {
         let sandbox = upload.sandbox;
+        let waiting = activity::begin("waiting for another plan of this stack");
         let lock = storage.lock_plan()?;
+        drop(waiting);
+        let _operation = activity::begin("preparing the working directory");
         if let Some(store) = upload.store.filter(|store| store.home.is_some()) {
             let updated = upload.cache(&storage).update(store);
             // If no member has the files, the plan reports their loss and starts afresh.

@@ -11,6 +11,7 @@ use anneal_hcl_syntax::Diagnostic;
 use anneal_planner::configuration::publication::{Destination, PublicationRecord, is_own_lock};
 use anneal_planner::configuration::{ConfigurationRequest, Purpose};
 use anneal_proto::stored::v1::Publication;
+use anneal_provider_core::activity;
 
 use super::{OPT_OUT, objects};
 use crate::remote_state::{HTTP_TYPE, fingerprint, imported_state};
@@ -106,6 +107,7 @@ impl<'a> Check<'a> {
         })?;
         let backend = serde_json::from_str::<Backend>(&self.destination.backend);
         let backend = backend.map_err(|_| self.unreadable("the stored settings are invalid"))?;
+        let _operation = activity::begin("reading the state in the backend");
         let environment = Environment::of(self.request.sandbox);
         let read = || {
             block_on(async { self.read_once(&backend.connect(&environment).await?).await })

@@ -8,9 +8,11 @@ use std::{
 };
 
 use anneal_definition::body::external_id;
-use anneal_provider_core::{CallContext, Failure, Observed, Prior, ReadRequest, is_hosted};
+use anneal_provider_core::{
+    CallContext, Failure, Observed, Prior, ReadRequest, activity, is_hosted,
+};
 use anneal_resource::{
-    ignore::{ignored_paths, read_drift, remove_ignored},
+    ignore::{ignored_paths, is_computed, read_drift, remove_ignored},
     mask::{self, MaskedDifference},
     secrets::{self, Secrets},
 };
@@ -106,7 +108,10 @@ impl<'a> Observations<'a> {
     }
 
     /// Records the result of a read. Returns `true` if the result affects the plan.
-    fn record(&mut self, target: &ReadTarget, result: Result<ObjectDrift, String>) -> bool {
+    fn record(&mut self, target: &ReadTarget, mut result: Result<ObjectDrift, String>) -> bool {
+        if let Ok(Some(found)) = &mut result {
+            found.retain(|it| !is_computed(&target.type_name, &it.path));
+        }
         // A replaced object may differ from the template. Only its existence matters.
         let is_deposed = target.row.role != Role::Current;
         if is_deposed && !matches!(result, Ok(None)) {
@@ -149,6 +154,7 @@ pub(super) fn drift_of(observation: &DriftObservation) -> Option<ReportedDrift> 
 }
 
 fn describe_changes(differences: &[MaskedDifference]) -> DriftObservation {
+    let differences = Vec::from_iter(differences.iter().map(MaskedDifference::shortened));
     let differences = differences.iter().map(|it| message::PropertyDifference {
         path: &it.path,
         values: (!it.is_hidden()).then_some((it.desired.as_str(), it.found.as_str())),
@@ -306,6 +312,7 @@ impl Planner<'_> {
         let is_readable = |target: &ReadTarget| target.reader == Reader::Engine;
         let report = match (monitor, self.stack()) {
             (Some(monitor), Some(stack)) if targets.iter().any(is_readable) => {
+                let _operation = activity::begin("reading the objects on other hosts");
                 Handle::current().block_on(monitor.detect_drift(stack))
             }
             _ => Err("no running engine can read the object".to_owned()),
@@ -426,7 +433,11 @@ impl Planner<'_> {
                 differences
                     .retain(|it| external_id.is_none() || it.path.top().is_some_and(is_declared));
                 let schema = self.schema(type_name);
-                Ok(Some(mask::masked(&differences, Some(&secrets), schema)))
+                Ok(Some(mask::masked_in_full(
+                    &differences,
+                    Some(&secrets),
+                    schema,
+                )))
             }
         }))
     }

@@ -3,7 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use anneal_definition::{Evaluator, provider::ProviderConfig};
-use anneal_provider_core::{BootTime, CallContext, Failure, Provider, Registry, default_host_dir};
+use anneal_provider_core::{
+    BootTime, CallContext, Failure, Provider, Registry,
+    activity::{self, Activity},
+    default_host_dir,
+};
 use anneal_resource::{
     computed::{ConfigSources, PreparedConfig},
     config::ResolvedConfig,
@@ -73,6 +77,7 @@ pub(super) async fn resolve_prepared(
 ) -> Result<ResolvedConfig, Failure> {
     let (_lease, lease) = watch::channel(BootTime::NEVER);
     let ctx = read_only_context(replica, "", &ResolvedConfig::default(), READ_TIMEOUT, lease);
+    let _operation = activity::begin("reading the credentials of a provider");
     let resolving = prepared.resolve((evaluator, registry), tokens, &ctx);
     let resolved = tokio::time::timeout(READ_TIMEOUT, resolving).await;
     resolved.unwrap_or_else(|_| {
@@ -92,6 +97,7 @@ pub(super) async fn call_with_timeout<T>(
 ) -> Option<T> {
     let (_lease, lease) = watch::channel(BootTime::NEVER);
     let ctx = read_only_context(replica, resource, configured, READ_TIMEOUT, lease);
+    let _operation = Activity::current().begin_read(resource);
     tokio::time::timeout(READ_TIMEOUT, call(ctx)).await.ok()
 }
 

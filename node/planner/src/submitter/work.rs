@@ -3,6 +3,7 @@
 //! the sandbox of the job's namespace.
 
 use anneal_definition::Budget;
+use anneal_provider_core::activity::Activity;
 use anneal_resource::sandbox;
 use anneal_store::replica::Replica;
 use anneal_submission::{Claim, Compiler, ReceivedSubmission, SubmitError, within_budget};
@@ -60,9 +61,12 @@ impl Submitter {
         claim: Claim,
         job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
+        let activity = Activity::current();
+        let waiting = activity.begin("waiting for other plans to finish");
         let turn = self.lanes.turn(lane.clone()).await;
         let turn = turn.map_err(|_| SubmitError::Internal("this member is stopping".to_owned()))?;
         claim.reserve().await?;
+        drop(waiting);
         let (compiler, replica) = (self.compiler(namespace), self.replica.clone());
         let compiler = match &lane {
             Lane::Namespace(namespace) => compiler.under_policy(&replica, namespace),
@@ -76,7 +80,8 @@ impl Submitter {
             // Move the queue permit into the blocking task, along with the memory reservation. Both
             // are then held until the job really ends, even if the caller has cancelled the job.
             let _turn = turn;
-            let result = within_budget(&budget, || sandbox.sync_scope(|| job(&compiler, &replica)));
+            let job = || activity.sync_scope(|| job(&compiler, &replica));
+            let result = within_budget(&budget, || sandbox.sync_scope(job));
             compiler.check_requested_plugins()?;
             // The jobs of a submission share the budget that the first of them created.
             for limits in [budget.limits(), &compiler.limits] {

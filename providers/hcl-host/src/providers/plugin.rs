@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use anneal_hcl_value::schema::{FunctionSchema, Schema};
 use anneal_hcl_value::{Type, Value};
+use anneal_provider_core::activity::{Activity, Operation};
 use anneal_terraform::install::{ProviderPackage, Requirement, SelectedProvider, resolve};
 use anneal_terraform::wire::Empty;
 use anneal_terraform::{ChildPlugin, PluginLease, ReadSource, SchemaCache, SchemaKind, schema_key};
@@ -25,6 +26,8 @@ pub(super) struct Plugin {
     sources: Sources,
     options: PluginOptions,
     processes: Arc<Processes>,
+    /// The plan's activity, which the tasks that load the plugin do not inherit.
+    activity: Activity,
     package: Lazy<ProviderPackage>,
     schemas: Lazy<Schemas>,
     /// The first plugin process acquired for this provider. Serves calls that need no provider
@@ -52,6 +55,7 @@ impl Plugin {
             sources,
             options,
             processes,
+            activity: Activity::current(),
             package: Lazy::new(),
             schemas: Lazy::new(),
             first: Lazy::new(),
@@ -71,6 +75,7 @@ impl Plugin {
                 return Ok(Arc::new(Schemas::new(cache)));
             }
             let session = self.first().await?;
+            let _operation = self.begin("starting");
             let cache = SchemaCache::fetch(session.process.client(), host_dir, &key).await;
             let cache =
                 cache.map_err(|error| format!("provider {}: {error}", self.requirement.source))?;
@@ -84,7 +89,7 @@ impl Plugin {
     /// calls that need no provider configuration, such as validation.
     pub(super) async fn loaded(&self) -> Result<(Arc<Schemas>, Arc<Session>), String> {
         let (schemas, session) = (self.schemas().await?, self.first().await?);
-        initialize(&schemas, &session).await?;
+        self.initialize(&schemas, &session).await?;
         Ok((schemas, session))
     }
 
@@ -104,7 +109,7 @@ impl Plugin {
             let source = ReadSource::new(&package.sha256, config, &self.options.directory);
             source.filter(|_| session.origin.sandbox.is_none() && config.is_wholly_known())
         });
-        initialize(&*self.schemas().await?, &session).await?;
+        self.initialize(&*self.schemas().await?, &session).await?;
         Ok(session)
     }
 
@@ -119,6 +124,7 @@ impl Plugin {
 
     async fn package(&self) -> Result<Arc<ProviderPackage>, String> {
         let install = async || {
+            let _operation = self.begin("installing");
             let package = resolve(&self.sources.all, &self.requirement).await;
             package.map(Arc::new).map_err(|error| explain(&error))
         };
@@ -154,6 +160,7 @@ impl Plugin {
         package: Arc<ProviderPackage>,
         origin: &Origin,
     ) -> Result<ChildPlugin, String> {
+        let _operation = self.begin("starting");
         let (options, sandbox) = (self.options.clone(), origin.sandbox.clone());
         let name = self.requirement.source.to_string();
         // A plugin is killed when the thread that spawned it exits. Spawn from a separate task,
@@ -177,26 +184,33 @@ impl Plugin {
         let process = process.await.map_err(|error| error.to_string())?;
         process.map_err(|error| error.to_string())
     }
-}
 
-/// Initializes a plugin process by requesting its schemas and discarding the response. The schemas
-/// are already known, but some providers only set themselves up during this request. Does nothing
-/// if the provider declares the request optional.
-async fn initialize(schemas: &Schemas, session: &Session) -> Result<(), String> {
-    if schemas.cache.capabilities().get_provider_schema_optional {
-        return Ok(());
+    /// Initializes a plugin process by requesting its schemas and discarding the response. The schemas
+    /// are already known, but some providers only set themselves up during this request. Does nothing
+    /// if the provider declares the request optional.
+    async fn initialize(&self, schemas: &Schemas, session: &Session) -> Result<(), String> {
+        if schemas.cache.capabilities().get_provider_schema_optional {
+            return Ok(());
+        }
+        let request = async || {
+            let _operation = self.begin("starting");
+            let Empty {} = session
+                .response(session.process.client().schemas_as().await)
+                .await?;
+            Ok::<_, String>(())
+        };
+        session
+            .has_sent_schemas
+            .get_or_try_init(request)
+            .await
+            .copied()
     }
-    let request = async || {
-        let Empty {} = session
-            .response(session.process.client().schemas_as().await)
-            .await?;
-        Ok::<_, String>(())
-    };
-    session
-        .has_sent_schemas
-        .get_or_try_init(request)
-        .await
-        .copied()
+
+    fn begin(&self, verb: &str) -> Operation {
+        let source = &self.requirement.source;
+        self.activity
+            .begin(format_args!("{verb} provider {source}"))
+    }
 }
 
 /// A provider schema, together with the HCL type of the values that conform to the schema.

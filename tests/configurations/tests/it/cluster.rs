@@ -5,6 +5,7 @@ mod crashes;
 mod credentials;
 mod directories;
 mod plugins;
+mod progress;
 mod publishing;
 mod shutdown;
 

@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 
 use crate::{
     access::permit::permission_denied,
-    service::Api,
+    service::{Api, redact::Redactor},
     status::{status, to_status},
 };
 
@@ -35,6 +35,17 @@ impl Api {
         let items = self.preview_as_leader(received).await;
         let redactor = self.plan_redactor(&header).await?;
         Ok(redactor.plan(items.map_err(|error| redactor.plan_error(&error))?))
+    }
+
+    /// Returns the redactor for the caller's preview, or `None` if the caller is an operator.
+    pub(in crate::service) async fn caller_redactor(
+        &self,
+        header: &v1::SubmitHeader,
+    ) -> Result<Option<Redactor>, Status> {
+        if !is_plan_only(header) {
+            return Ok(None);
+        }
+        self.plan_redactor(header).await.map(Some)
     }
 
     /// Validates a submission, and redacts the problems unless the caller is an operator.

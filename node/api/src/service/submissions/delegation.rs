@@ -10,7 +10,11 @@ use anneal_planner::{
     configuration::{PlanningHost, Tie, publication::PublicationRecord},
     submitter::{SubmitOutcome, Submitter, preview},
 };
-use anneal_proto::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk, text_part::Kind};
+use anneal_proto::{
+    progress::first_result,
+    v1::{self, stacks_client::StacksClient, submit_chunk::Chunk, text_part::Kind},
+};
+use anneal_provider_core::activity::{self, Activity};
 use anneal_runtime::observe::observed_ms;
 use anneal_store::replica::Replica;
 use anneal_submission::{ReceivedSubmission, StackReader as _};
@@ -19,7 +23,7 @@ use prost::Message as _;
 use tokio::time::sleep;
 use tonic::{Code, Request, Status, metadata::MetadataValue, transport::Channel};
 
-use super::ForwardedChunks;
+use super::{ForwardedChunks, progress};
 use crate::{
     access::permit::{Permit, permission_denied},
     service::{
@@ -145,6 +149,7 @@ impl Api {
             let Some(host) = host.map_err(to_status)? else {
                 return Ok(None);
             };
+            let _waiting = activity::begin(format!("waiting for host {}", host.id));
             match self.plan_on_host(&host, received, is_apply).await? {
                 Answer::Plan(items) => return Ok(Some(items)),
                 Answer::Interrupted => interruptions += 1,
@@ -212,7 +217,9 @@ async fn request_plan(
     delegation.attach(&mut request);
     let mut client = StacksClient::new(channel).max_decoding_message_size(usize::MAX);
     let mut stream = client.preview(request).await?.into_inner();
-    let mut items = Vec::new();
+    let planning = activity::begin("planning on another host");
+    let relay = |report| planning.relay(progress::from_proto(report));
+    let mut items = vec![first_result(&mut stream, relay).await?];
     while let Some(item) = stream.message().await? {
         items.push(item);
     }
@@ -271,7 +278,10 @@ fn chunks(received: &ReceivedSubmission) -> ForwardedChunks {
     if let Some(state) = &received.exported.terraform_state {
         documents.push((Kind::TerraformState, "state", state.clone()));
     }
-    let mut chunks = vec![Chunk::Header(received.header.clone())];
+    let mut chunks = vec![Chunk::Header(v1::SubmitHeader {
+        reports_progress: Activity::current().is_recording(),
+        ..received.header.clone()
+    })];
     let mut bytes = 0;
     for (kind, name, data) in documents {
         bytes += data.len() as u64;

@@ -33,7 +33,7 @@ output "cwd" {
 "#;
 
 /// Returns a cluster with an applied stack, and the index of the stack's home, which is a follower.
-fn at_home_on_follower() -> (Cluster, usize) {
+pub(super) fn at_home_on_follower() -> (Cluster, usize) {
     let project = Project::new("");
     let farewell = project.path("../farewell").display().to_string();
     project.write("main.tf", &SOURCE.replace("@FAREWELL@", &farewell));

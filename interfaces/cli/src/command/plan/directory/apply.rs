@@ -32,6 +32,7 @@ use crate::exit::{Failure, Outcome};
 use crate::output::events::EventColumns;
 use crate::output::own_changes::OwnChanges;
 use crate::output::{self, Out};
+use crate::plan_status::{self, VERIFYING};
 
 /// Maximum number of follow-up plans for deferred blocks. A deferred block may depend on another
 /// deferred block, and each level of such a chain needs its own plan. Real configurations have two
@@ -550,7 +551,13 @@ impl<'a> Applier<'a> {
         };
         let send = async {
             let id = RequestId::fresh();
-            let reply = client.apply_configuration(&id, request, plan).await?;
+            let step = if has_setting(request, |settings| settings.lock_timeout_ms > 0) {
+                "checking the plan, and waiting for any lock on the backend"
+            } else {
+                VERIFYING
+            };
+            let reply = client.apply_configuration(&id, request, plan);
+            let reply = plan_status::during(step, reply).await?;
             note(source.and_then(|(origin, _)| origin.record(&request.header, Some(&reply))));
             Ok(reply)
         };

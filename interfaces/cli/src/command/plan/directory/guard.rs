@@ -14,6 +14,7 @@ use crate::command::configuration::{Variables, find_stack, invocation, refused};
 use crate::context::CliContext;
 use crate::exit::Outcome;
 use crate::output;
+use crate::plan_status;
 
 /// The directory of a plan, and what the plan assumes about the directory's backend.
 pub(super) type Source<'a> = (&'a Origin, &'a BackendPrecondition);
@@ -31,7 +32,8 @@ pub(super) async fn check(
         Some(client) => find_stack(client, &name).await?,
         None => None,
     };
-    let survey = Box::pin(Survey::take(origin, header, precondition, stack, stage)).await;
+    let survey = Survey::take(origin, header, precondition, stack, stage);
+    let survey = plan_status::during("reading the state in the backend", survey).await;
     let stacks = find_stacks(client, survey.queries()).await?;
     let mut resources = Vec::new();
     if let Some(client) = client.filter(|_| survey.needs_resources()) {

@@ -8,6 +8,7 @@ use super::print;
 use crate::context::Session;
 use crate::exit::Outcome;
 use crate::output;
+use crate::plan_status::PlanStatus;
 
 /// How long a plan waits for running actions. Large databases and clusters take up to an hour to
 /// create.
@@ -40,20 +41,22 @@ pub(super) async fn try_plan(
 ) -> Outcome<Result<ConfigurationPlan, Error>> {
     session.follow_provider_log(&request.stack()).await;
     let attempts = async {
+        let status = PlanStatus::follow(&session.client);
         let (start, mut pause) = (Instant::now(), FIRST_PAUSE);
         loop {
-            let result = session.client.plan_configuration(request).await;
+            let result = status.client.plan_configuration(request).await;
             let message = result.as_ref().err().and_then(conflict);
             let Some(message) = message.filter(|_| start.elapsed() < MAX_WAIT) else {
                 return result;
             };
             if pause == FIRST_PAUSE {
-                output::note(&format!(
+                status.note(&format!(
                     "note: this plan waits for an earlier apply\n  {message}\n  to keep that apply \
                      from starting more actions, run: anneal stack pause {}",
                     request.stack()
                 ));
             }
+            status.set("waiting for an earlier apply");
             tokio::time::sleep(pause).await;
             pause = MAX_PAUSE.min(pause * 2);
         }
