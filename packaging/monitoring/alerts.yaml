@@ -60,6 +60,14 @@ groups:
           summary: "Drift checks are failing for {{ $value }} stacks of {{ $labels.job }}"
           description: "Changes to their objects go unnoticed. Find the stacks with `anneal stack list`, and run `anneal stack check NAME` for the errors. An expired credential is a common cause."
 
+      - alert: AnnealObjectsMissing
+        expr: max by (job) (anneal_resources_missing) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} objects of {{ $labels.job }} are gone and are not being recreated"
+          description: "Run `anneal stack list` to find the stacks, and `anneal stack explain STACK` for the resources."
+
       - alert: AnnealDrift
         expr: max by (job) (anneal_resources_drifted) > 0
         for: 15m

@@ -28,6 +28,7 @@ message_codes! {
     DELETED_BEFORE_REPLACEMENT = "deleted_before_replacement",
 
     DELETION_BLOCKED = "deletion_blocked",
+    DRIFT_VANISHED = "drift_vanished",
     FAILED = "failed",
     HOOK_CLEARED = "hook_cleared",
     HOOK_REACHED = "hook_reached",
@@ -151,6 +152,17 @@ impl v1::CodedMessage {
     /// Returns the argument with this name.
     pub fn argument(&self, name: &str) -> Option<&str> {
         argument(&self.arguments, name)
+    }
+}
+
+impl v1::Resource {
+    /// Returns how far the resource's last change has got. This is `phase`, except that a resource
+    /// that went on hold because its object vanished after the change is still `settled`.
+    pub fn change_phase(&self) -> &str {
+        match (self.phase.as_str(), self.reason_details.first()) {
+            ("on_hold", Some(reason)) if reason.code == DRIFT_VANISHED => "settled",
+            (phase, _) => phase,
+        }
     }
 }
 

@@ -6,7 +6,7 @@
 //! Each entry's doc comment becomes its description in the reference manual, and must be a single
 //! line.
 
-use super::render::{and_more, duration, listing, plural, suffix};
+use super::render::{and_more, drift_counts, duration, listing, plural, suffix};
 use super::{Argument, Category, CodeInfo, messages};
 use crate::Text;
 
@@ -491,9 +491,9 @@ messages! {
         /// The stack's state cannot be written to its Terraform backend.
         StateNotPublished { stack: Text } = "state_not_published"
             => ("the state is not published to its backend: see `anneal stack show {stack}`");
-        /// Resources have drifted, and the drift policy is `report`.
-        ResourcesDrifted { count: u64 } = "resources_drifted"
-            => ("{count} drifted (reported, not repaired)");
+        /// `count` objects have drifted and are not being repaired; `missing` of them are gone.
+        ResourcesDrifted { count: u64, missing: Option<u64> } = "resources_drifted"
+            => ("{} (reported, not repaired)", drift_counts(*count, missing.unwrap_or(0)));
         /// The object no longer exists, and the drift policy is `report`.
         DriftVanished = "drift_vanished" => ("drifted (not repaired): the object has vanished");
         /// The object differs from the template, and the drift policy is `report`.

@@ -25,6 +25,15 @@ pub(super) fn and_more(count: u64) -> String {
     }
 }
 
+/// Formats `2 missing, 1 drifted`, and omits a number that is zero. `count` includes `missing`.
+pub(super) fn drift_counts(count: u64, missing: u64) -> String {
+    match (missing, count.saturating_sub(missing)) {
+        (0, drifted) => format!("{drifted} drifted"),
+        (_, 0) => format!("{missing} missing"),
+        (_, drifted) => format!("{missing} missing, {drifted} drifted"),
+    }
+}
+
 /// Formats a list such as `failed: a, b and 2 more`, or just `4 failed` if no names are known.
 pub(super) fn listing(state: &str, names: &Option<Text>, more: u64) -> String {
     match names {

@@ -50,6 +50,7 @@ pub struct Stack {
     id: u64,
     revision: u64,
     status: String,
+    sync: Option<String>,
     reason: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     reason_details: Vec<Coded>,
@@ -62,6 +63,7 @@ pub struct Stack {
     tags: Vec<String>,
     held: u64,
     drifted: u64,
+    missing: u64,
     verified_ms: Option<u64>,
     unreadable: u64,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -112,6 +114,7 @@ impl Stack {
             id: stack.id,
             revision: stack.revision,
             status: stack.status,
+            sync: non_empty(stack.sync),
             reason: non_empty(stack.reason),
             reason_details: Coded::list(stack.reason_details),
             counts: stack.counts.unwrap_or_default().into(),
@@ -123,6 +126,7 @@ impl Stack {
             tags: stack.tags,
             held: stack.held,
             drifted: stack.drifted,
+            missing: stack.missing,
             verified_ms: Some(stack.verified_ms).filter(|time_ms| *time_ms > 0),
             unreadable: stack.unreadable,
             lacks_check_credentials: stack.lacks_check_credentials,
@@ -167,6 +171,7 @@ pub struct Resource {
     #[serde(rename = "type")]
     kind: String,
     phase: String,
+    sync: Option<String>,
     physical_id: Option<String>,
     desired_revision: u64,
     observed: String,
@@ -187,6 +192,7 @@ impl Resource {
             name: resource.name,
             kind: resource.r#type,
             phase: resource.phase,
+            sync: non_empty(resource.sync),
             physical_id: non_empty(resource.physical_id),
             desired_revision: resource.desired_revision,
             observed: resource.observed,
@@ -539,6 +545,7 @@ impl From<v1::GraphNode> for GraphNode {
 #[derive(Debug, Serialize)]
 pub struct Explanation {
     status: String,
+    sync: Option<String>,
     reasons: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     reason_details: Vec<Reason>,
@@ -549,6 +556,7 @@ impl From<v1::ExplainReply> for Explanation {
     fn from(reply: v1::ExplainReply) -> Self {
         Self {
             status: reply.status,
+            sync: non_empty(reply.sync),
             reasons: reply.reasons,
             reason_details: reply.reason_details.into_iter().map(Reason::from).collect(),
             blockers: reply.blockers,

@@ -29,7 +29,9 @@ pub fn block(pairs: &[(&str, String)]) -> String {
 }
 
 /// Column headers of the stack table.
-pub const STACK_COLUMNS: &[&str] = &["name", "status", "revision", "settled", "total", "reason"];
+pub const STACK_COLUMNS: &[&str] = &[
+    "name", "status", "sync", "revision", "settled", "total", "reason",
+];
 
 /// Formats a stack as a table row.
 pub fn stack_row(stack: &v1::Stack) -> Vec<String> {
@@ -44,6 +46,7 @@ pub fn stack_row(stack: &v1::Stack) -> Vec<String> {
     vec![
         stack.name.clone(),
         stack.status.clone(),
+        stack.sync.clone(),
         stack.revision.to_string(),
         counts.settled.to_string(),
         counts.total.to_string(),
@@ -59,6 +62,25 @@ fn failing_checks(stack: &v1::Stack) -> Option<String> {
         return Some(NOT_CHECKED.to_owned());
     }
     (stack.unreadable > 0).then(|| format!("drift checks cannot read {objects}"))
+}
+
+/// Formats `anneal stack VERB NAME`, with the namespace unless it is the default.
+pub fn stack_command(verb: &str, namespace: &str, name: &str) -> String {
+    match namespace {
+        "default" => format!("anneal stack {verb} {name}"),
+        _ => format!("anneal stack {verb} {name} --namespace {namespace}"),
+    }
+}
+
+/// Formats the stack's sync status, with the command that tells more.
+fn sync(stack: &v1::Stack) -> String {
+    let verb = match stack.sync.as_str() {
+        "missing" | "drifted" => "explain",
+        "not_checked" if stack.status == "converged" && failing_checks(stack).is_none() => "check",
+        _ => return stack.sync.clone(),
+    };
+    let command = stack_command(verb, &stack.namespace, &stack.name);
+    format!("{} (run `{command}`)", stack.sync)
 }
 
 fn verified(stack: &v1::Stack) -> String {
@@ -133,6 +155,7 @@ pub fn stack(stack: &v1::Stack, show_secrets: bool) -> String {
         ("description", stack.description.clone()),
         ("status", stack.status.clone()),
         ("last action", last_action(stack)),
+        ("sync", sync(stack)),
         ("reason", with_addresses(&stack.reason).into()),
         ("out of date", changed_sources(stack)),
         ("next step", next_step(stack)),
@@ -245,7 +268,7 @@ pub fn output_value(output: &v1::Output, show_secrets: bool) -> String {
 }
 
 /// Column headers of the resource table.
-pub const RESOURCE_COLUMNS: &[&str] = &["name", "type", "phase", "physical id", "reason"];
+pub const RESOURCE_COLUMNS: &[&str] = &["name", "type", "phase", "sync", "physical id", "reason"];
 
 /// Formats a resource as a table row.
 pub fn resource_row(resource: &v1::Resource) -> Vec<String> {
@@ -253,6 +276,7 @@ pub fn resource_row(resource: &v1::Resource) -> Vec<String> {
         with_addresses(&resource.name).into(),
         resource.r#type.clone(),
         phase(resource),
+        resource.sync.clone(),
         resource.physical_id.clone(),
         with_addresses(&resource.reason).into(),
     ]
@@ -279,6 +303,7 @@ pub fn resource(resource: &v1::Resource, show_secrets: bool) -> String {
         ("name", with_addresses(&resource.name).into()),
         ("type", resource.r#type.clone()),
         ("phase", phase(resource)),
+        ("sync", resource.sync.clone()),
         ("reason", with_addresses(&resource.reason).into()),
         ("physical id", resource.physical_id.clone()),
         ("observed", resource.observed.clone()),
@@ -526,9 +551,13 @@ pub fn differences(drift: &v1::Drift) -> Vec<String> {
     lines.collect()
 }
 
-/// Formats the reasons why a stack or resource is blocked.
+/// Formats the reasons why a stack or resource is blocked or out of sync.
 pub fn explanation(subject: &str, reply: &v1::ExplainReply) -> String {
-    let mut text = format!("{}: {}\n", with_addresses(subject), reply.status);
+    let sync = match reply.sync.as_str() {
+        "" => String::new(),
+        sync => format!(" (sync: {sync})"),
+    };
+    let mut text = format!("{}: {}{sync}\n", with_addresses(subject), reply.status);
     for reason in &reply.reasons {
         text.push_str(&format!(
             "  {}\n",

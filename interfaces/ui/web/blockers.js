@@ -36,6 +36,9 @@ const MAX_EXTRA_REQUESTS = 3;
 export async function explain(stack, overview, signal) {
   /** @type {Explanation} */
   const all = await call("Stacks/Explain", { stack }, signal);
+  // The last reasons name the drifted resources that block nothing. `renderDrifted` lists those.
+  const drift = all.reason_details.findIndex((it) => it.resource && !all.blockers.includes(it.resource));
+  if (drift >= 0) all.reasons.length = all.reason_details.length = drift;
   const urgent = (overview?.notable ?? []).filter((it) => it.phase === "failed" || it.phase === "on_hold");
   for (const { name: resource } of urgent.slice(0, MAX_EXTRA_REQUESTS).reverse()) {
     if (all.blockers.includes(resource)) continue;
@@ -67,7 +70,9 @@ const explainResource = (stack, resource, signal) =>
  * @param {number} total total number of drifted resources
  */
 export function renderDrifted(stack, found, total) {
-  const named = found.map((it) => reasonItem(stack, [it.name], "drifted", it.reason));
+  const named = found.map((it) =>
+    reasonItem(stack, [it.name], it.sync === "missing" ? "missing" : "drifted", it.reason),
+  );
   const all = `${toStack(stack, "resources")}?phase=drifted`;
   return [
     named.length > 0 && el("ul", { class: "reasons" }, ...named),
@@ -153,7 +158,7 @@ export function renderStackBlockers(stack, explanation, overview) {
 /**
  * @param {Ref} stack
  * @param {string[]} resources that have this reason
- * @param {Phase | "drifted"} phase
+ * @param {Phase | "drifted" | "missing"} phase
  * @param {string} reason
  * @param {number} [blockedCount] number of resources that are blocked as a result
  */

@@ -33,10 +33,11 @@ const ICON_PATHS = /** @type {Record<string, string>} */ ({
   waiting: "M3.5 8h.01M8 8h.01M12.5 8h.01",
   settled: "M3.5 8.5l3 3 6-7",
   paused: "M5.5 4v8M10.5 4v8",
+  missing: "M8 3a5 5 0 1 0 0 10a5 5 0 0 0 0-10M4.5 11.5l7-7",
 });
 
 /**
- * Maps stack statuses and drift to the phase whose icon and colour they use.
+ * Maps stack statuses and sync statuses to the phase whose icon and colour they use.
  * @type {Record<string, string>}
  */
 const PHASE_BY_STATUS = {
@@ -45,6 +46,8 @@ const PHASE_BY_STATUS = {
   deleting: "unwanted",
   deleted: "unwanted",
   drifted: "on_hold",
+  in_sync: "settled",
+  not_checked: "waiting",
 };
 
 /**
@@ -68,16 +71,20 @@ export function badge(kind, text = displayLabel(kind)) {
 /**
  * Renders a stacked bar with a segment per phase, proportional to its number of resources.
  * @param {Counts} counts
+ * @param {number} [drifted] number of settled resources that have drifted, which get their own segment
  */
-export function bar(counts) {
-  const parts = PHASES.filter((phase) => counts[phase] > 0).reverse();
+export function bar(counts, drifted = 0) {
+  const settled = Math.max(0, counts.settled - drifted);
+  const sizes = { ...counts, settled, drifted: counts.settled - settled };
+  const order = /** @type {(Phase | "drifted")[]} */ ([...PHASES.slice(0, -1), "drifted", "settled"]);
+  const parts = order.filter((phase) => sizes[phase] > 0).reverse();
   const text = describeCounts(counts);
   return el(
     "span",
     { class: "bar", role: "img", "aria-label": text, title: text },
     // Every non-empty phase gets a visible segment, however small its share.
     ...parts.map((phase) =>
-      el("span", { class: `is-${phase}`, style: { "flex-grow": String(counts[phase]) } }),
+      el("span", { class: `is-${phase}`, style: { "flex-grow": String(sizes[phase]) } }),
     ),
   );
 }

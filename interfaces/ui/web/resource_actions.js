@@ -3,6 +3,7 @@
 import { mutate } from "./api.js";
 import { confirmDialog } from "./dialog.js";
 import { el } from "./dom.js";
+import { hasDrifted } from "./drift.js";
 import { reviewResource } from "./held.js";
 import { notice, perform } from "./notice.js";
 import { planReplacement } from "./plan_dialog.js";
@@ -17,7 +18,9 @@ import { hasRole } from "./session.js";
  */
 export function resourceActions(stack, resource, canReplace) {
   if (!hasRole("operator", stack.namespace)) return null;
-  const { name, phase, type, hook, physical_id, held_action } = resource;
+  const { name, type, hook, physical_id, held_action } = resource;
+  // A resource that is on hold only because its object is missing has the actions of a settled one.
+  const phase = hasDrifted(resource) ? "settled" : resource.phase;
   const target = { namespace: stack.namespace, stack: stack.name, name };
   const send = (/** @type {string} */ method, /** @type {object} */ fields = {}) =>
     mutate(method, (request_id) => ({ request_id, ...target, ...fields }));

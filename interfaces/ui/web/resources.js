@@ -3,7 +3,7 @@
 import { moduleOf, withAddresses } from "./address.js";
 import { call } from "./api.js";
 import { el, render } from "./dom.js";
-import { hasDrifted } from "./drift.js";
+import { statusBadge } from "./drift.js";
 import { count, number, displayLabel, prose, resourceName } from "./format.js";
 import { poll } from "./live.js";
 import { errorView } from "./notice.js";
@@ -120,13 +120,13 @@ export function resourcesView({ ref, signal }) {
       el(
         "span",
         { class: "status" },
-        hasDrifted(resource)
-          ? badge(DRIFTED)
-          : badge(
-              resource.phase,
-              resource.action && resource.phase === "in_flight" ? resource.action : undefined,
-            ),
+        statusBadge(
+          resource,
+          resource.phase,
+          resource.action && resource.phase === "in_flight" ? resource.action : undefined,
+        ),
       ),
+      el("span", { class: "sync" }, resource.sync ? badge(resource.sync) : null),
       el("span", { class: "row-title" }, el("a", { href: toResource(ref, resource.name) }, label)),
       el("span", { class: "kind" }, resource.type),
       el("span", { class: "last", title: reason }, prose(reason) ?? el("bdi", {}, resource.physical_id)),

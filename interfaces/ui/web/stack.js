@@ -5,15 +5,16 @@ import { withAddresses } from "./address.js";
 import { call, CallError, mutate, Code, errorMessage } from "./api.js";
 import { changeView } from "./change.js";
 import { el, render } from "./dom.js";
+import { isOutOfSync, stackBar, statusBadge, syncBadges, syncLine } from "./drift.js";
 import { eventsView } from "./events_view.js";
-import { byAuthor, count, pastTense, name, number, displayLabel, time } from "./format.js";
+import { byAuthor, count, pastTense, name, displayLabel, time } from "./format.js";
 import { graphView } from "./graph_tab.js";
 import { heldBadge, heldPanel } from "./held.js";
 import { retry } from "./live.js";
 import { notice, errorView } from "./notice.js";
 import { onReviews, openReviews } from "./open_reviews.js";
 import { outputsView } from "./outputs.js";
-import { badge, bar, describeCounts } from "./phases.js";
+import { badge, describeCounts } from "./phases.js";
 import { resourcesView } from "./resources.js";
 import { reviewLine } from "./reviews.js";
 import { revisionsView } from "./revisions.js";
@@ -134,9 +135,9 @@ export function stackPage(first, signal) {
         "div",
         { class: "title" },
         title,
-        badge(stack.status),
+        statusBadge(stack, stack.status),
         stack.status !== "paused" && isPaused(stack) ? badge("paused") : null,
-        stack.drifted > 0 ? badge("drifted", `${number(stack.drifted)} drifted`) : null,
+        ...(isOutOfSync(stack) ? syncBadges(stack) : []),
         stack.unreadable > 0 ? badge("drifted", "drift checks failing") : null,
         stack.out_of_date.length > 0 ? badge("drifted", "out of date") : null,
         heldBadge(stack),
@@ -145,23 +146,23 @@ export function stackPage(first, signal) {
       stack.description.trim()
         ? el("p", { class: "description", title: stack.description }, stack.description)
         : null,
-      el("div", { class: "progress" }, bar(stack.counts), el("span", {}, describeCounts(stack.counts))),
+      el("div", { class: "progress" }, stackBar(stack), el("span", {}, describeCounts(stack.counts))),
       el("p", { class: "hint" }, ...lastChange(stack, newest)),
-      stack.lacks_check_credentials ? el("p", { class: "hint" }, "Drift: not checked: no credentials") : null,
-      stack.verified_ms > 0 ? el("p", { class: "hint" }, "Last verified ", time(stack.verified_ms)) : null,
+      syncLine(stack),
       stack.out_of_date.length > 0 ? el("p", { class: "hint" }, ...changedSources(stack)) : null,
     );
   }
 
   /**
-   * Announces changes in the status, failures and held actions to screen readers.
+   * Announces changes in the status, failures, drift and held actions to screen readers.
    * @param {Stack} now
    */
-  function announce({ status, counts, held }) {
+  function announce({ status, sync, counts, held }) {
     const failed = status === "deleted" ? 0 : counts.failed;
     const text = [
       `${ref.name} is ${displayLabel(status)}`,
       ...(failed > 0 ? [`${count(failed, "resource")} failed`] : []),
+      ...(isOutOfSync({ sync }) ? [`objects ${sync}`] : []),
       ...(held > 0 ? [`${count(held, "action")} to approve`] : []),
     ].join(", ");
     if (text === announced) return;

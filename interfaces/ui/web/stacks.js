@@ -1,15 +1,16 @@
-// The stack list, with each stack's status, progress and latest change. By default, stacks that need
-// attention come first.
+// The stack list, with each stack's status, sync status, progress and latest change. By default, stacks that
+// need attention come first.
 
 import { call } from "./api.js";
 import { authors } from "./authors.js";
 import { el, render } from "./dom.js";
+import { stackBar, statusBadge, syncBadges } from "./drift.js";
 import { byAuthor, count, pastTense, name, number, prose, time } from "./format.js";
 import { heldBadge } from "./held.js";
 import { poll } from "./live.js";
 import { errorView } from "./notice.js";
 import { onReviews, openReviews, reviewBadge } from "./open_reviews.js";
-import { badge, bar } from "./phases.js";
+import { badge } from "./phases.js";
 import { setQuery, toStack } from "./route.js";
 import { rows } from "./rows.js";
 import { hasRole, ownNamespaces } from "./session.js";
@@ -28,6 +29,8 @@ const FULL_RELOAD_MS = 30_000;
 
 /** Stack statuses, most urgent first. */
 const STATUSES = ["failed", "deleting", "converging", "paused", "converged"];
+/** The sync statuses that the list can be filtered by. */
+const SYNC_FILTERS = ["missing", "drifted"];
 const NEEDS_ATTENTION = "needs";
 const ORDERS = { status: "Needs attention first", changed: "Recently changed", name: "Name" };
 
@@ -121,19 +124,20 @@ export function stacksPage(signal) {
     const change = changes.of(stack);
     const at = Math.max(stack.action_ms, stack.updated_ms || stack.created_ms);
     const { settled, total } = stack.counts;
-    const isDone = stack.status === "converged";
+    const isDone = stack.status === "converged" && settled === total;
     // The identity of a configuration is a hash, which means nothing to a reader.
     const tags = stack.tags.filter((tag) => !/^tf-(identity|history)=/.test(tag));
     return [
       el(
         "span",
         { class: "status" },
-        badge(stack.status),
+        statusBadge(stack, stack.status),
         stack.unreadable > 0 ? badge("drifted", "drift checks failing") : null,
         stack.out_of_date.length > 0 ? badge("drifted", "out of date") : null,
         heldBadge(stack),
         reviewBadge(stack),
       ),
+      el("span", { class: "sync" }, ...syncBadges(stack)),
       el(
         "span",
         { class: "row-title" },
@@ -148,7 +152,7 @@ export function stacksPage(signal) {
       el(
         "span",
         { class: "progress" },
-        bar(stack.counts),
+        stackBar(stack),
         isDone ? number(total) : `${number(settled)} of ${number(total)}`,
       ),
       el(
@@ -184,7 +188,8 @@ export function stacksPage(signal) {
         ));
     const found = all.filter(matchesFilters);
     const hasStatus = (/** @type {Stack} */ stack, /** @type {string} */ status) =>
-      !status || (status === NEEDS_ATTENTION ? needsAttention(stack) : stack.status === status);
+      !status ||
+      (status === NEEDS_ATTENTION ? needsAttention(stack) : [stack.status, stack.sync].includes(status));
     const chosen = found.filter((stack) => hasStatus(stack, filters.status));
     // Freeze the order while the list is hovered or focused, so that rows do not move under the pointer.
     const isOrderFrozen = list.element.matches(":hover, :focus-within");
@@ -216,7 +221,7 @@ export function stacksPage(signal) {
         el("span", { class: "many" }, number(matching)),
       );
     };
-    render(statuses, ...["", NEEDS_ATTENTION, ...STATUSES].map(choice));
+    render(statuses, ...["", NEEDS_ATTENTION, ...SYNC_FILTERS, ...STATUSES].map(choice));
     render(state, listStatus(all.length, chosen.length));
   }
 

@@ -8,7 +8,7 @@ use anneal_runtime::queue;
 use anneal_statemachine::{
     StateMachine,
     row::LeaseState,
-    view::{PhaseCounts, Status},
+    view::{PhaseCounts, Status, SyncStatus},
 };
 use anneal_store::backup;
 use anneal_telemetry::metrics::METRICS;
@@ -38,10 +38,12 @@ const LEASES: [LeaseState; 3] = [LeaseState::Live, LeaseState::Draining, LeaseSt
 #[derive(Default)]
 struct StateCounts {
     stacks: BTreeMap<&'static str, i64>,
+    stacks_by_sync: BTreeMap<&'static str, i64>,
     resources: BTreeMap<&'static str, i64>,
     engines: BTreeMap<&'static str, i64>,
     in_flight: u64,
     drifted: u64,
+    missing: u64,
     held: u64,
     unverified: u64,
     capacity: u64,
@@ -177,6 +179,12 @@ fn register_state(context: &Context, registry: &mut Registry) {
     );
     register_labelled(
         registry,
+        ("stacks_by_sync", "sync"),
+        "Number of stacks that are in_sync, drifted, missing or not_checked",
+        counts.stacks_by_sync,
+    );
+    register_labelled(
+        registry,
         ("resources", "phase"),
         "Number of resources, by phase",
         counts.resources,
@@ -192,6 +200,12 @@ fn register_state(context: &Context, registry: &mut Registry) {
         "resources_drifted",
         "Number of resources with drift that is reported but not being repaired",
         counts.drifted,
+    );
+    register_gauge(
+        registry,
+        "resources_missing",
+        "Number of resources whose objects are gone and are not being recreated",
+        counts.missing,
     );
     register_gauge(
         registry,
@@ -267,6 +281,7 @@ fn count_state(state: &StateMachine) -> StateCounts {
     };
     // Report zero counts too. Otherwise a series would disappear instead of dropping to zero.
     state_counts.stacks = STATUSES.map(|status| (status.as_str(), 0)).into();
+    state_counts.stacks_by_sync = SyncStatus::ALL.map(|sync| (sync.as_str(), 0)).into();
     state_counts.engines = LEASES.map(|lease| (lease.as_str(), 0)).into();
     let phases = PhaseCounts::default().by_phase();
     state_counts.resources = phases.map(|(phase, _)| (phase.as_str(), 0)).into();
@@ -275,12 +290,17 @@ fn count_state(state: &StateMachine) -> StateCounts {
             .stacks
             .entry(stack.status.as_str())
             .or_default() += 1;
-        for (phase, count) in stack.counts.by_phase() {
+        *state_counts
+            .stacks_by_sync
+            .entry(stack.sync().as_str())
+            .or_default() += 1;
+        for (phase, count) in stack.counts_with_missing().by_phase() {
             *state_counts.resources.entry(phase.as_str()).or_default() += as_gauge(count);
         }
         state_counts.in_flight += stack.running;
         state_counts.unverified += u64::from(stack.row.verification.unreadable > 0);
         state_counts.drifted += stack.drifted as u64;
+        state_counts.missing += stack.missing.total;
         state_counts.held += stack.held as u64;
     }
     for engine in state.engines() {

@@ -80,6 +80,7 @@ async fn stack_status_omits_only_outputs_and_parameters() {
     let status = world.client.stack_status(&web()).await.unwrap();
     // A drift check may finish between the two reads.
     shown.verified_ms = status.verified_ms;
+    shown.sync.clone_from(&status.sync);
     assert_eq!(status, shown);
 }
 

@@ -16,10 +16,11 @@ impl ApplyContext<'_> {
         let phase = phase_of(self.state, id);
         let resource = self.state.resource_mut(id);
         let before = std::mem::replace(&mut resource.phase, phase);
+        let stack = resource.row.stack;
+        self.state.index_missing(id);
         if before == phase {
             return;
         }
-        let stack = resource.row.stack;
         let counts = &mut self.state.stack_mut(stack).counts;
         if let Some(before) = before {
             *counts.count_mut(before) -= 1;

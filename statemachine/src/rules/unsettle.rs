@@ -178,6 +178,7 @@ impl ApplyContext<'_> {
         let counts = &mut self.state.stack_mut(stack).counts;
         counts.settled -= 1;
         counts.waiting += 1;
+        self.state.index_missing(id);
         self.update_apply_step(id);
         self.schedule_stack_check(stack);
     }

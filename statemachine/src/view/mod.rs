@@ -18,7 +18,9 @@ mod records;
 mod running;
 mod stack;
 mod status;
+mod sync;
 
+pub use crate::state::missing::MissingCounts;
 pub use crate::state::phase::{Phase, PhaseCounts};
 pub use crate::state::work::Work;
 pub use brief::ResourceBrief;
@@ -31,3 +33,4 @@ pub use running::RunningAction;
 pub(crate) use running::action_start;
 pub use stack::{RevisionView, StackView};
 pub use status::Status;
+pub use sync::SyncStatus;

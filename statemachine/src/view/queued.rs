@@ -40,9 +40,9 @@ impl StateMachine {
         }
     }
 
-    /// Returns the phase to show to users. A resource whose action is assigned but still queued
-    /// behind another action is shown as `Waiting` instead of `InFlight`.
-    pub fn displayed_phase(&self, id: ResourceId, phase: Phase) -> Phase {
+    /// Returns how far the resource's actions have got. A resource whose action is assigned but
+    /// still queued behind another action is `Waiting` instead of `InFlight`.
+    pub fn action_phase(&self, id: ResourceId, phase: Phase) -> Phase {
         let queued = || self.queued_behind(self.state.resources.get(&id)?.current?);
         if phase == Phase::InFlight && queued().is_some() {
             Phase::Waiting
@@ -51,14 +51,12 @@ impl StateMachine {
         }
     }
 
-    /// Counts a stack's resources by [displayed phase](Self::displayed_phase): resources whose
-    /// action is assigned but still queued count as waiting.
+    /// Counts a stack's resources by [displayed phase](Self::displayed_phase).
     pub fn displayed_counts(&self, stack: StackId) -> PhaseCounts {
         let state = &self.state;
-        let mut counts = state
-            .stacks
-            .get(&stack)
-            .map(|it| it.counts)
+        let mut counts = self
+            .stack(stack)
+            .map(|it| it.counts_with_missing())
             .unwrap_or_default();
         if counts.in_flight == 0 {
             return counts;

@@ -14,6 +14,7 @@ pub mod instance;
 mod layout_tests;
 pub mod load;
 mod lookup;
+pub mod missing;
 pub mod order;
 pub mod phase;
 pub mod physical_ids;
@@ -111,6 +112,8 @@ pub struct State {
     pub queues: BTreeSet<StackId>,
     /// Stacks with a running timeout.
     pub timed: BTreeSet<StackId>,
+    /// Resources whose current object is known to be gone.
+    pub missing: BTreeMap<ResourceId, missing::MissingObject>,
 }
 
 impl State {

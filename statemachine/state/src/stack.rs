@@ -1,5 +1,6 @@
 //! The in-memory state of a stack, including its counters and work lists.
 
+use crate::missing::MissingCounts;
 use crate::order::OrderIndex;
 use crate::phase::PhaseCounts;
 use crate::resource::WorkKind;
@@ -46,6 +47,8 @@ pub struct Stack {
     pub drifted: BTreeSet<InstanceId>,
     /// The members of `drifted` that only await their replacement.
     pub pending_replacements: BTreeSet<InstanceId>,
+    /// The stack's share of `State::missing`.
+    pub missing: MissingCounts,
     /// Instances with an action that needs approval.
     pub held: BTreeSet<InstanceId>,
     /// The number of resources that have become unsettled and have not yet notified all their
@@ -115,6 +118,7 @@ impl Stack {
             fallbacks: BTreeSet::new(),
             drifted: BTreeSet::new(),
             pending_replacements: BTreeSet::new(),
+            missing: MissingCounts::default(),
             held: BTreeSet::new(),
             unsettling: 0,
             deferred_settles: BTreeSet::new(),

@@ -7,9 +7,9 @@ use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{AssignWork, Command};
 use anneal_statemachine::id::{InstanceId, StackId};
 use anneal_statemachine::outcome::{Applied, WaitReason};
-use anneal_statemachine::row::Action;
+use anneal_statemachine::row::{Action, Hold, ReportedDrift};
 use anneal_statemachine::view::UpdateAccess;
-use anneal_statemachine::view::{Phase as StatePhase, Status, Work};
+use anneal_statemachine::view::{MissingCounts, Phase as StatePhase, Status, Work};
 
 use super::invariants::{Violation, violated};
 use crate::candidates::candidates;
@@ -162,6 +162,20 @@ fn to_state_phase(phase: Phase) -> StatePhase {
     }
 }
 
+fn count_missing(model: &ReferenceModel, stack: StackId) -> MissingCounts {
+    let mut counts = MissingCounts::default();
+    for row in model.instances.values().filter(|row| row.is_current()) {
+        let is_drift = row.drift == Some(ReportedDrift::Vanished);
+        let is_held = row.consent.hold.as_deref() == Some(&Hold::Missing);
+        if (is_drift || is_held) && model.resources[&row.resource].stack == stack {
+            counts.total += 1;
+            counts.settled += u64::from(model.phase(row.resource) == Some(Phase::Settled));
+            counts.drifted += u64::from(is_drift);
+        }
+    }
+    counts
+}
+
 fn compare_stack(
     machine: &StateMachine,
     model: &ReferenceModel,
@@ -215,6 +229,11 @@ fn compare_stack(
             view.running, view.unwanted
         );
         return violated("phase counts are correct", text);
+    }
+    let missing = count_missing(model, id);
+    if view.missing != missing {
+        let text = format!("stack {id} counts {:?}, expected {missing:?}", view.missing);
+        return violated("missing objects match the rows", text);
     }
     let is_held = |id: &&InstanceId| model.is_held(**id) || model.is_repair_held(**id);
     let held = model.instances.keys().filter(in_stack).filter(is_held);

@@ -290,7 +290,9 @@ impl Recording {
             .status();
         assert!(tar.expect("tar runs").success(), "{commit}/{directory}");
         let home = unpacked.path().join(directory);
-        let output = read_json(&home.join("said.json"));
+        let mut output = read_json(&home.join("said.json"));
+        let stacks = output.as_object_mut().expect("a map of stacks");
+        stacks.values_mut().for_each(correct_missing_objects);
         let format = fs::read_to_string(home.join("data/VERSION")).expect("a format version");
         let host_dir = home.join("host").display().to_string();
         let mut recording = Self {
@@ -362,6 +364,22 @@ impl Recording {
         let mut member = self.member.take().expect("the member was started");
         let status = member.terminate(TEST_TIMEOUT);
         assert!(status.success(), "{status}");
+    }
+}
+
+/// Corrects a wrong result of the releases up to 0.3.0, which showed a resource whose object is
+/// missing as `settled`. Their manual promised `on_hold`.
+fn correct_missing_objects(recorded: &mut Value) {
+    let mut corrected = 0;
+    for resource in recorded["resources"].as_array_mut().into_iter().flatten() {
+        if resource["phase"] == "settled" && resource["observed"] == "absent" {
+            resource["phase"] = "on_hold".into();
+            corrected += 1;
+        }
+    }
+    for (phase, change) in [("settled", -corrected), ("on_hold", corrected)] {
+        let count = &mut recorded["stack"]["counts"][phase];
+        *count = (count.as_i64().expect("a count") + change).into();
     }
 }
 

@@ -103,7 +103,8 @@ impl FailureReport {
         let is_undeleted = classify::cannot_be_deleted(&resource);
         let is_protected = resource.reason_details.iter().any(held::is_protected);
         let is_tainted = (resource.reason_details.iter()).any(|it| it.code == "tainted_until_plan");
-        self.undecided += usize::from(is_held || is_tainted || resource.phase == "on_hold");
+        self.undecided +=
+            usize::from(is_held || is_tainted || resource.change_phase() == "on_hold");
         self.held += usize::from(is_held && !is_protected);
         self.has_held_leftover |= resource.held_action == "replace"
             && !is_protected
@@ -113,11 +114,11 @@ impl FailureReport {
         if is_undeleted && !is_unknown {
             self.undeleted.get_or_insert_with(|| resource.name.clone());
         }
-        if (resource.phase == "on_hold" || is_unknown) && !is_held {
+        if (resource.change_phase() == "on_hold" || is_unknown) && !is_held {
             self.has_failures = true;
             self.on_hold.get_or_insert_with(|| resource.name.clone());
         }
-        let states_cause = is_held || resource.phase == "settled";
+        let states_cause = is_held || resource.change_phase() == "settled";
         let reason = if states_cause || classify::reason_states_failure(&resource) {
             without_attempts(&resource).unwrap_or(resource.reason)
         } else {
@@ -215,7 +216,7 @@ fn without_attempts(resource: &v1::Resource) -> Option<String> {
 }
 
 fn is_stuck(resource: &v1::Resource) -> bool {
-    match resource.phase.as_str() {
+    match resource.change_phase() {
         "failed" | "on_hold" => true,
         "unwanted" => !resource.reason.is_empty(),
         _ => !resource.held_action.is_empty() || classify::cannot_be_deleted(resource),

@@ -202,8 +202,11 @@ impl Headline {
             stack.status,
             text::counts(&counts)
         );
-        if stack.drifted > 0 {
-            status.push_str(&format!(", {} drifted", stack.drifted));
+        if stack.missing > 0 {
+            status.push_str(&format!(", {} missing", stack.missing));
+        }
+        if let drifted @ 1.. = stack.drifted.saturating_sub(stack.missing) {
+            status.push_str(&format!(", {drifted} drifted"));
         }
         match self {
             Self::Status => status,

@@ -280,7 +280,7 @@ impl Software {
     }
 
     fn status(&self) -> &'static str {
-        match self.resource.phase.as_str() {
+        match self.resource.change_phase() {
             "settled" => "COMPLETE",
             "failed" | "on_hold" => "FAILED",
             _ if self.is_cancelled() => "FAILED",

@@ -98,7 +98,8 @@ async fn first_nested_failure(
     stack: &HeatStack,
 ) -> Result<Option<(HeatState, String)>, ApiError> {
     let children = call.list_children(stack, true).await?;
-    let is_failed = |resource: &&v1::Resource| matches!(&*resource.phase, "failed" | "on_hold");
+    let is_failed =
+        |resource: &&v1::Resource| matches!(resource.change_phase(), "failed" | "on_hold");
     let found = children.iter().find(is_failed);
     Ok(found.map(|resource| failure_of(stack, resource)))
 }

@@ -1,4 +1,4 @@
-//! Explains why a stack or resource has not converged, and lists its blockers.
+//! Explains why a stack or resource has not converged or is not in sync, and lists its blockers.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -11,15 +11,18 @@ use anneal_statemachine::{
     id::{InstanceId, ResourceId, RetrySubject, StackId, Text},
     message::Message,
     outcome::{Rejection, WaitReason},
-    view::{Phase, ResourceView},
+    view::{Phase, ResourceView, SyncStatus},
 };
 use anneal_store::replica::{Replica, Rows};
 use tonic::Status;
 
 use super::{
     coded::{coded, explained_reason},
-    resource::{drift_reason, error_message, held_repair, last_error_message, pending_resource},
-    stack::reason::{approvals_pending, sample_resources, status_reason},
+    resource::{
+        drift_reason, error_message, held_repair, last_error_message, pending_resource,
+        resource_sync,
+    },
+    stack::reason::{MAX_RESOURCES_SCANNED, approvals_pending, sample_resources, status_reason},
     stacks::stack_not_found,
     wait::{
         follows_error, format_resource_wait, instance_wait, is_blocked, replaced_instance,
@@ -63,6 +66,7 @@ pub(crate) fn explain(
 /// An explanation to which the providers' error messages have not been added yet.
 struct PartialExplanation {
     status: &'static str,
+    sync: &'static str,
     entries: Vec<Entry>,
     blockers: Vec<String>,
 }
@@ -98,6 +102,7 @@ impl PartialExplanation {
         }
         Ok(v1::ExplainReply {
             status: self.status.to_owned(),
+            sync: self.sync.to_owned(),
             reasons: reason_details.iter().map(explained_reason).collect(),
             reason_details,
             blockers: self.blockers,
@@ -180,7 +185,7 @@ impl Explainer<'_> {
     /// left.
     fn blocker_entry(&self, id: ResourceId) -> Option<(u8, Entry)> {
         let view = self.state.resource(id)?;
-        let phase = self.state.displayed_phase(id, view.phase?);
+        let phase = self.state.action_phase(id, view.phase?);
         let wait = resource_wait(self.state, &view)?;
         let replaced = replaced_instance(self.state, id).filter(|(_, replaced)| {
             matches!(wait, WaitReason::Settled | WaitReason::PredecessorFirst(_))
@@ -198,6 +203,29 @@ impl Explainer<'_> {
             (_, phase) => phase,
         };
         Some((blocker_priority(phase), entry.about(view.name)))
+    }
+
+    /// Names the missing objects of a stack, and then the drifted ones. They block nothing, unless
+    /// they are among the `blockers`, which have their own entries.
+    fn drift_entries(&self, stack: StackId, blockers: &[String]) -> Vec<Entry> {
+        let state = self.state;
+        let drifted = state.drifted_resources(stack).take(MAX_RESOURCES_SCANNED);
+        let mut found: Vec<_> = drifted
+            .filter_map(|id| {
+                let sync = state.resource_sync(id)?;
+                let name = state.resource_brief(id)?.name;
+                let is_listed = blockers.iter().any(|blocker| **blocker == **name);
+                (matches!(sync, SyncStatus::Missing | SyncStatus::Drifted) && !is_listed)
+                    .then_some((sync != SyncStatus::Missing, name, id))
+            })
+            .collect();
+        found.sort_unstable();
+        found.dedup();
+        let entries = found.into_iter().filter_map(|(_, name, id)| {
+            let drift = drift_reason(state.resource(id)?.current.as_ref())?;
+            Some(Entry::new(vec![coded(&drift)]).about(name))
+        });
+        entries.take(MAX_BLOCKERS).collect()
     }
 
     /// Explains why `id` is waiting, by following its dependencies down to the root cause.
@@ -245,12 +273,17 @@ fn explain_stack(state: &StateMachine, stack: StackId, now_ms: u64) -> Option<Pa
     found.sort_by_cached_key(|(priority, entry)| (*priority, explained_reason(&entry.reason)));
     found.truncate(MAX_BLOCKERS);
     let names = found.iter().map(|(_, entry)| entry.reason.resource.clone());
-    let blockers = names.collect();
+    let blockers: Vec<String> = names.collect();
+    let drift = explainer.drift_entries(stack, &blockers);
     let summary = Some(status_reason(state, &view, now_ms)).filter(|it| !it.is_empty());
     let summary = summary.map(Entry::about_stack).into_iter();
     Some(PartialExplanation {
         status: view.status.as_str(),
-        entries: summary.chain(found.into_iter().map(|it| it.1)).collect(),
+        sync: view.sync().as_str(),
+        entries: summary
+            .chain(found.into_iter().map(|it| it.1))
+            .chain(drift)
+            .collect(),
         blockers,
     })
 }
@@ -279,6 +312,7 @@ fn explain_declared(
     let resource = pending_resource(state, stack, name)?;
     Some(PartialExplanation {
         status: Phase::Waiting.as_str(),
+        sync: "",
         entries: vec![Entry::new(resource.reason_details)],
         blockers: Vec::new(),
     })
@@ -313,6 +347,7 @@ fn explain_resource(
     }
     Some(PartialExplanation {
         status: state.displayed_phase(id, view.phase?).as_str(),
+        sync: resource_sync(state, id),
         entries,
         blockers: blockers(state, id, path.first().copied()),
     })

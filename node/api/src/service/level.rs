@@ -287,7 +287,7 @@ fn summarize_nested(state: &StateMachine, stack: StackId, name: &str) -> Option<
         let Some(phase) = resource.phase else {
             continue;
         };
-        let phase = state.displayed_phase(resource.id, phase);
+        let phase = state.action_phase(resource.id, phase);
         is_any_running |= is_running(phase, &resource);
         let below = found.get_or_insert(NestedSummary {
             phase,

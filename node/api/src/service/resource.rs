@@ -18,7 +18,7 @@ use anneal_statemachine::{
     message::{Message, stored::decode_failure},
     outcome::WaitReason,
     row::{Action, InstanceRow, ObservedState, ReportedDrift, RowKey, RowValue},
-    view::{InstanceView, Phase, ResourceView},
+    view::{InstanceView, Phase, ResourceView, SyncStatus},
 };
 use anneal_store::replica::{Replica, Rows};
 use anneal_submission::values::is_secret_by_type;
@@ -87,7 +87,7 @@ pub(crate) fn snapshot_resource(
     detail: ResourceDetail,
 ) -> Option<ResourceSnapshot> {
     let view = state.resource(id)?;
-    let phase = state.displayed_phase(id, view.phase?);
+    let phase = state.action_phase(id, view.phase?);
     let current = view.current.as_ref();
     let wait = resource_wait(state, &view);
     let replaced = replaced_instance(state, id).filter(|(instance, _)| match &wait {
@@ -138,7 +138,8 @@ pub(crate) fn snapshot_resource(
     let resource = v1::Resource {
         name: view.name.to_string(),
         r#type: type_name.map(Text::to_string).unwrap_or_default(),
-        phase: phase.as_str().to_owned(),
+        phase: state.displayed_phase(id, phase).as_str().to_owned(),
+        sync: resource_sync(state, id).to_owned(),
         physical_id: current.map_or_else(String::new, |current| physical_id(current.row)),
         desired_revision: view.desired.map_or(0, |desired| desired.revision.0),
         observed: observed(current.map(|current| current.row)).to_owned(),
@@ -221,6 +222,11 @@ pub(crate) fn snapshot_resource(
         blocking_instance: replaced.map(|(instance, _)| instance),
         held_repair: held_repair(state, &view),
     })
+}
+
+/// Returns the `sync` field of a resource, which is empty without an object.
+pub(super) fn resource_sync(state: &StateMachine, id: ResourceId) -> &'static str {
+    state.resource_sync(id).map_or("", SyncStatus::as_str)
 }
 
 /// Returns whether a create or update is in flight or is waiting for a signal.

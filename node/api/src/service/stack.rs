@@ -82,6 +82,8 @@ pub(crate) fn snapshot_stack(
         action_ms: view.row.last_action.map_or(0, |last| last.wall_ms),
         paused: view.row.paused,
         drifted: view.drifted as u64,
+        sync: view.sync().as_str().to_owned(),
+        missing: view.missing.total,
         held: view.held as u64,
         out_of_date: Vec::new(),
         verified_ms: view.row.verification.verified_ms,

@@ -125,7 +125,14 @@ fn failing_drift_checks_appear_everywhere_until_they_recover() {
 
     fs::remove_file(&expired).unwrap();
     assert!(wait_for_unreadable(0) > before);
-    assert!(metrics().contains("anneal_stacks_unverified 0"));
+    for expected in [
+        "anneal_stacks_unverified 0",
+        "anneal_resources_missing 1",
+        r#"anneal_resources{phase="on_hold"} 1"#,
+        r#"anneal_stacks_by_sync{sync="missing"} 1"#,
+    ] {
+        assert!(metrics().contains(expected), "{expected}");
+    }
 }
 
 #[test]

@@ -254,7 +254,7 @@ async fn pending_actions_in_stack(
             let is_obsolete = resource.phase == "unwanted" || !resource.deposed.is_empty();
             let loses_data = (is_obsolete && resource.stateful && resource.held_action.is_empty())
                 || checked.losing_data.contains(&resource.name);
-            if resource.phase == "settled" && !loses_data {
+            if resource.change_phase() == "settled" && !loses_data {
                 continue;
             }
             let drift = drifts.remove(&resource.name);
@@ -293,7 +293,7 @@ fn describe_drift(drift: v1::Drift) -> (String, String) {
 /// action, such as `create`, and the reason. `found` describes the resource's drift, if any.
 fn next_action(resource: &v1::Resource, found: Option<&String>) -> (&'static str, String) {
     let found = |otherwise: &str| found.cloned().unwrap_or_else(|| otherwise.to_owned());
-    match resource.phase.as_str() {
+    match resource.change_phase() {
         "unwanted" => ("delete", "no longer declared in the template".to_owned()),
         "settled" => ("delete", "the old object has been replaced".to_owned()),
         "on_hold" => ("none", resource.reason.clone()),

@@ -315,6 +315,12 @@ pub(crate) async fn explain(
         OutputFormat::Table => {
             let subject = resource.unwrap_or(&stack.name);
             out.text(&table::explanation(subject, &reply))?;
+            if reply.sync == "drifted" {
+                let command = table::stack_command("check", &stack.namespace, &stack.name);
+                out.line(&format!(
+                    "to see the differences, run: {command} --report-only"
+                ))?;
+            }
         }
         OutputFormat::Json => out.json(&json::Explanation::from(reply))?,
     }

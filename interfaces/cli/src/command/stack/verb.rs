@@ -464,7 +464,9 @@ async fn note_report_limits(client: &Client, stack: &StackName, has_unrecorded_d
         );
     }
     let counts = current.counts.unwrap_or_default();
-    if let unsettled @ 1.. = counts.total.saturating_sub(counts.settled) {
+    // Checks keep reading an object that they have found missing, although it is not settled.
+    let read = counts.settled + current.missing.min(current.drifted);
+    if let unsettled @ 1.. = counts.total.saturating_sub(read) {
         output::note(&format!(
             "note: the drift check skipped {} with pending actions; to list the actions, run \
              `anneal plan --stack {}`",

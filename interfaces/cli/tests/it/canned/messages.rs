@@ -33,6 +33,12 @@ pub(crate) fn stack(name: &str) -> Result<v1::Stack, Status> {
             _ => 3,
         },
         status: status.into(),
+        sync: if status == "converged" {
+            "in_sync"
+        } else {
+            "not_checked"
+        }
+        .into(),
         reason: reason.into(),
         counts: Some(counts),
         outputs: if name == "web" { outputs() } else { Vec::new() },
@@ -121,6 +127,7 @@ pub(crate) fn resources() -> Vec<v1::Resource> {
             name: "page".into(),
             r#type: "Anneal::File".into(),
             phase: "settled".into(),
+            sync: "in_sync".into(),
             physical_id: "/srv/page".into(),
             desired_revision: 3,
             observed: "present".into(),

@@ -8,6 +8,7 @@ mod progress;
 mod quorum;
 mod replaced;
 mod resumption;
+mod sync;
 mod width;
 
 use std::fs;

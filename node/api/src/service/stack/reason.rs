@@ -32,7 +32,7 @@ use crate::{
 const MAX_NAMED_RESOURCES: usize = 3;
 /// Maximum number of resources scanned for a status reason. Every listing computes the reason, so
 /// the scan must be cheap.
-const MAX_RESOURCES_SCANNED: usize = 1000;
+pub(crate) const MAX_RESOURCES_SCANNED: usize = 1000;
 
 /// Returns the reasons for the stack's status, most important first. They contain no text from
 /// providers, so they need no redaction.
@@ -63,6 +63,7 @@ pub(crate) fn status_reason(
     if view.drifted > 0 {
         reasons.push(Message::ResourcesDrifted {
             count: view.drifted as u64,
+            missing: Some(view.missing.drifted).filter(|missing| *missing > 0),
         });
     }
     reasons.extend(publication_problem(state, view));
