@@ -1,39 +1,33 @@
-//! Renders compact diffs of old and new property values.
+//! Renders diffs of old and new property values. Only unchanged parts are omitted: a value that
+//! does not fit on a line is split into its parts or printed in full, but never cut.
 //!
 //! Values arrive as JSON text with secrets already masked.
 
 use anneal_client::v1;
-use serde_json::{Map, Value};
+use anneal_diff::Line;
+use serde_json::Value;
 
-use super::text::{MASK, cell, printable};
+use super::text::{MASK, one_line, printable};
 
-/// Maximum number of characters shown for a value. Longer values are cut to the part that differs.
-const MAX_VALUE_CHARS: usize = 60;
-/// Characters of context shown before the first difference.
-const CONTEXT_CHARS: usize = 20;
-/// Maximum number of removed lines shown for a multi-line string. The same limit applies to added
-/// lines.
-const MAX_DIFF_LINES: usize = 8;
-/// Maximum number of lines that are compared one by one, not counting the common leading and
-/// trailing lines. Above this limit, all remaining lines are reported as changed.
-const MAX_COMPARED_LINES: usize = 400;
-/// Maximum depth to which nested maps are compared by key.
-const MAX_DEPTH: usize = 8;
 /// Maximum length of a line that shows both an old and a new value. With the indentation of a plan,
 /// such a line fits in 80 columns.
 const MAX_LINE_CHARS: usize = 74;
 /// Placeholder for a value that is not known until the plan is applied.
 const UNKNOWN: &str = "(known after apply)";
+/// Placeholder for an absent value.
+const NOT_SET: &str = "not set";
 
 /// Formats a planned property change, with a line for each difference.
 pub(super) fn of_change(change: &v1::PropertyChange) -> Vec<String> {
-    let name = cell(&change.property);
+    let name = one_line(&change.property);
+    let (before, after) = (parse(&change.before), planned_value(change));
     let mut lines = Vec::new();
-    if change.hidden && change.before == change.after && !change.unknown {
+    if before != after {
+        compare(&mut lines, &name, before.as_ref(), after.as_ref());
+    } else if change.hidden || change.after.contains(MASK) {
         lines.push(format!("{name}: a hidden value differs"));
     } else {
-        let (before, after) = (side(&change.before), planned_side(change));
-        compare(&mut lines, &name, &before, &after, MAX_DEPTH);
+        lines.extend(old_and_new(&name, before.as_ref(), after.as_ref()));
     }
     if change.forces_replacement {
         let remark = if change.unknown {
@@ -54,222 +48,188 @@ pub(super) fn of_change(change: &v1::PropertyChange) -> Vec<String> {
 /// Formats a property of a resource that will be created.
 pub(super) fn of_new_value(change: &v1::PropertyChange) -> Vec<String> {
     let mut lines = Vec::new();
-    let name = cell(&change.property);
-    describe(&mut lines, &name, &planned_side(change), MAX_DEPTH);
-    lines
-}
-
-fn describe(lines: &mut Vec<String>, name: &str, value: &Side, depth: usize) {
-    match (value.map(), value.text()) {
-        // Omit null properties, because null means that the property is not set.
-        _ if matches!(value, Side::Value(Value::Null)) => {}
-        (Some(map), _) if depth > 0 && !map.is_empty() => {
-            for (key, value) in map {
-                let name = format!("{name}.{}", cell(key));
-                describe(lines, &name, &Side::Value(value.clone()), depth - 1);
-            }
-        }
-        (_, Some(text)) if text.contains('\n') => {
-            lines.push(format!("{name}:"));
-            lines.extend(format_line_diff("", text));
-        }
-        _ => {
-            let value = value.abbreviated();
-            if name.chars().count() + 2 + value.chars().count() <= MAX_LINE_CHARS {
-                lines.push(format!("{name}: {value}"))
-            } else {
-                lines.extend([format!("{name}:"), format!("  + {value}")])
-            }
-        }
+    if let Some(value) = planned_value(change).filter(|it| !it.is_null()) {
+        describe(
+            &mut lines,
+            &one_line(&change.property),
+            &value,
+            Part::Initial,
+        );
     }
+    lines
 }
 
 /// Returns the new value of a property, with a placeholder for each unknown part. Unknown parts are
 /// transmitted as null.
-fn planned_side(change: &v1::PropertyChange) -> Side {
-    match side(&change.after) {
+fn planned_value(change: &v1::PropertyChange) -> Option<Value> {
+    match parse(&change.after) {
         known if !change.unknown => known,
         // Replace only the unknown parts of the value. Older members send no `unknown_paths`, in
         // which case the next arm shows the whole value as unknown.
-        Side::Value(mut value) if !change.unknown_paths.is_empty() => {
+        Some(mut value) if !change.unknown_paths.is_empty() => {
             for path in &change.unknown_paths {
                 if let Some(part) = value.pointer_mut(path) {
                     *part = UNKNOWN.into();
                 }
             }
-            Side::Value(value)
+            Some(value)
         }
-        _ => Side::Value(UNKNOWN.into()),
+        _ => Some(UNKNOWN.into()),
     }
 }
 
-/// The old or new value in a comparison.
-enum Side {
-    None,
-    Value(Value),
-    /// A value that was truncated in transit and is no longer valid JSON.
-    Truncated(String),
+/// Returns `None` for an absent value. A drift report may cut a value, which is then no longer
+/// valid JSON and is treated as a string.
+fn parse(json: &str) -> Option<Value> {
+    (!json.is_empty()).then(|| serde_json::from_str(json).unwrap_or_else(|_| json.into()))
 }
 
-fn side(json: &str) -> Side {
-    if json.is_empty() {
-        return Side::None;
-    }
-    match serde_json::from_str(json) {
-        Ok(value) => Side::Value(value),
-        Err(_) => Side::Truncated(json.into()),
+/// The reason why a value has no counterpart to be compared with.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    /// The value belongs to a new resource.
+    Initial,
+    Added,
+    Removed,
+}
+
+/// Formats the whole of `value`.
+fn describe(lines: &mut Vec<String>, name: &str, value: &Value, part: Part) {
+    let (label, sign) = match part {
+        Part::Initial => ("", '+'),
+        Part::Added => ("(added) ", '+'),
+        Part::Removed => ("(removed) ", '-'),
+    };
+    let line = format!("{name}: {label}{}", inline(Some(value)));
+    let is_initial = part == Part::Initial;
+    match value {
+        Value::Object(map) if !map.is_empty() && (is_initial || !fits(&line)) => {
+            // In a new resource, null means that the key is not set.
+            for (key, value) in map.iter().filter(|(_, it)| !(is_initial && it.is_null())) {
+                describe(lines, &format!("{name}.{}", one_line(key)), value, part);
+            }
+        }
+        Value::Array(items) if !items.is_empty() && !fits(&line) => {
+            for (index, item) in items.iter().enumerate() {
+                describe(lines, &format!("{name}[{index}]"), item, part);
+            }
+        }
+        Value::String(text) if text.contains('\n') => {
+            let text = Some(text.as_str());
+            lines.push(format!("{name}:"));
+            lines.extend(match part {
+                Part::Removed => changed_lines(text, None),
+                _ => changed_lines(None, text),
+            });
+        }
+        _ if fits(&line) => lines.push(line),
+        _ => lines.extend([
+            format!("{name}:"),
+            format!("  {sign} {}", inline(Some(value))),
+        ]),
     }
 }
 
-impl Side {
-    fn text(&self) -> Option<&str> {
-        match self {
-            Self::Value(Value::String(text)) if text != MASK => Some(text),
-            _ => None,
+/// Formats the parts in which two values differ.
+fn compare(lines: &mut Vec<String>, name: &str, before: Option<&Value>, after: Option<&Value>) {
+    if before == after {
+        return;
+    }
+    if let (Some(Value::Object(old)), Some(Value::Object(new))) = (before, after) {
+        for key in anneal_diff::keys(old.keys().chain(new.keys()).map(String::as_str)) {
+            let name = format!("{name}.{}", one_line(key));
+            compare(lines, &name, old.get(key), new.get(key));
+        }
+        return;
+    }
+    if let Some(changed) = text_diff(before, after) {
+        lines.push(format!("{name}:"));
+        return lines.extend(changed);
+    }
+    let whole = old_and_new(name, before, after);
+    match (before, after) {
+        _ if whole.len() == 1 => lines.extend(whole),
+        (Some(Value::Array(old)), Some(Value::Array(new))) => compare_lists(lines, name, old, new),
+        (None, Some(new)) => describe(lines, name, new, Part::Added),
+        (Some(old), None) => describe(lines, name, old, Part::Removed),
+        _ => lines.extend(whole),
+    }
+}
+
+/// Names a removed element by its old position, and any other element by its new position.
+fn compare_lists(lines: &mut Vec<String>, name: &str, before: &[Value], after: &[Value]) {
+    let at = |index: usize| format!("{name}[{index}]");
+    for pair in anneal_diff::elements(before, after, true, Value::to_string) {
+        match pair {
+            (Some(old), Some(new)) => compare(lines, &at(new), before.get(old), after.get(new)),
+            (Some(old), None) => describe(lines, &at(old), &before[old], Part::Removed),
+            (None, Some(new)) => describe(lines, &at(new), &after[new], Part::Added),
+            (None, None) => {}
         }
     }
+}
 
-    fn map(&self) -> Option<&Map<String, Value>> {
-        match self {
-            Self::Value(Value::Object(map)) => Some(map),
-            _ => None,
-        }
+/// Formats both values in full, on one line if they fit.
+fn old_and_new(name: &str, before: Option<&Value>, after: Option<&Value>) -> Vec<String> {
+    let (old, new) = (inline(before), inline(after));
+    let line = format!("{name}: {old} → {new}");
+    if fits(&line) {
+        return vec![line];
     }
+    vec![
+        format!("{name}:"),
+        format!("  - {old}"),
+        format!("  + {new}"),
+    ]
+}
 
-    /// Formats the value on a single line. Strings are unquoted unless that would be ambiguous.
-    fn line(&self) -> String {
-        match self {
-            Self::None => "not set".into(),
-            Self::Value(Value::String(text)) if is_plain(text) => text.clone(),
-            Self::Value(value) => value.to_string(),
-            Self::Truncated(text) => text.clone(),
-        }
-    }
+fn fits(line: &str) -> bool {
+    line.chars().nth(MAX_LINE_CHARS).is_none()
+}
 
-    fn abbreviated(&self) -> String {
-        shorten(&self.line(), 0)
+/// Formats a value on a single line. Strings are unquoted unless that would be ambiguous.
+fn inline(value: Option<&Value>) -> String {
+    match value {
+        None => NOT_SET.into(),
+        Some(Value::String(text)) if is_plain(text) => printable(text).into_owned(),
+        Some(value) => printable(&value.to_string()).into_owned(),
     }
 }
 
 fn is_plain(text: &str) -> bool {
-    let is_other = || serde_json::from_str::<Value>(text).is_ok();
-    !text.is_empty() && text.trim() == text && !text.contains('\n') && !is_other()
+    let is_other = || text == NOT_SET || serde_json::from_str::<Value>(text).is_ok();
+    !text.is_empty() && text.trim() == text && !text.contains(char::is_control) && !is_other()
 }
 
-fn compare(lines: &mut Vec<String>, name: &str, before: &Side, after: &Side, depth: usize) {
-    if let (Some(old), Some(new), 1..) = (before.map(), after.map(), depth) {
-        let added = new.keys().filter(|key| !old.contains_key(*key));
-        for key in old.keys().chain(added) {
-            let (old, new) = (old.get(key), new.get(key));
-            if old != new {
-                let side = |value: Option<&Value>| value.cloned().map_or(Side::None, Side::Value);
-                let name = format!("{name}.{}", cell(key));
-                compare(lines, &name, &side(old), &side(new), depth - 1);
-            }
-        }
-        return;
+/// Compares two strings line by line. Returns `None` unless either string has several lines.
+fn text_diff(before: Option<&Value>, after: Option<&Value>) -> Option<Vec<String>> {
+    let (old, new) = (before?.as_str()?, after?.as_str()?);
+    if old == new || old == MASK || new == MASK || !(old.contains('\n') || new.contains('\n')) {
+        return None;
     }
-    match (before.text(), after.text()) {
-        (Some(old), Some(new)) if old.contains('\n') || new.contains('\n') => {
-            lines.push(format!("{name}:"));
-            lines.extend(format_line_diff(old, new));
-        }
-        _ => {
-            let (old, new) = (before.line(), after.line());
-            let same = old.chars().zip(new.chars()).take_while(|(a, b)| a == b);
-            let same = same.count();
-            let (old, new) = (shorten(&old, same), shorten(&new, same));
-            let line = format!("{name}: {old} → {new}");
-            if line.chars().count() <= MAX_LINE_CHARS {
-                lines.push(line)
-            } else {
-                lines.extend([
-                    format!("{name}:"),
-                    format!("  - {old}"),
-                    format!("  + {new}"),
-                ])
-            }
-        }
+    if old.lines().eq(new.lines()) {
+        return Some(vec!["  only line endings differ".into()]);
     }
+    Some(changed_lines(Some(old), Some(new)))
 }
 
-/// Truncates a long value so that the changed part stays visible. `same` is the number of leading
-/// characters that the old and new values share, and the excerpt starts shortly before that
-/// position.
-fn shorten(line: &str, same: usize) -> String {
-    let characters = line.chars().count();
-    if characters <= MAX_VALUE_CHARS {
-        return cell(line);
-    }
-    let skipped = same.min(characters).saturating_sub(CONTEXT_CHARS);
-    let mut shown: String = line.chars().skip(skipped).take(MAX_VALUE_CHARS).collect();
-    if skipped > 0 {
-        shown.insert(0, '…');
-    }
-    if characters > skipped + MAX_VALUE_CHARS {
-        shown.push('…');
-    }
-    cell(&shown)
-}
-
-/// Formats the removed and added lines of a multi-line string.
-fn format_line_diff(before: &str, after: &str) -> Vec<String> {
-    let (old, new): (Vec<&str>, Vec<&str>) = (before.lines().collect(), after.lines().collect());
-    let (removed, added) = diff_lines(&old, &new);
-    if removed.is_empty() && added.is_empty() {
-        return vec!["  only line endings differ".into()];
-    }
-    let mut lines = Vec::new();
-    for (sign, changed) in [('-', removed), ('+', added)] {
-        let shown = changed.iter().take(MAX_DIFF_LINES);
-        lines.extend(shown.map(|line| format!("  {sign} {}", cell(line)).trim_end().to_owned()));
-        if changed.len() > MAX_DIFF_LINES {
-            let more = changed.len() - MAX_DIFF_LINES;
-            lines.push(format!("  {sign} … and {more} more lines"));
-        }
-    }
-    lines
-}
-
-/// Returns the removed lines and the added lines, each in their original order.
-fn diff_lines<'t>(mut old: &[&'t str], mut new: &[&'t str]) -> (Vec<&'t str>, Vec<&'t str>) {
-    while let ([first, old_rest @ ..], [same, new_rest @ ..]) = (old, new)
-        && first == same
-    {
-        (old, new) = (old_rest, new_rest);
-    }
-    while let ([old_rest @ .., last], [new_rest @ .., same]) = (old, new)
-        && last == same
-    {
-        (old, new) = (old_rest, new_rest);
-    }
-    if old.len() > MAX_COMPARED_LINES || new.len() > MAX_COMPARED_LINES {
-        return (old.to_vec(), new.to_vec());
-    }
-    // `common[i][j]` is the length of the longest common subsequence of `old[i..]` and `new[j..]`.
-    let mut common = vec![vec![0_u16; new.len() + 1]; old.len() + 1];
-    for (i, line) in old.iter().enumerate().rev() {
-        for (j, other) in new.iter().enumerate().rev() {
-            common[i][j] = if line == other {
-                common[i + 1][j + 1] + 1
-            } else {
-                common[i + 1][j].max(common[i][j + 1])
-            };
-        }
-    }
-    let (mut removed, mut added, mut i, mut j) = (Vec::new(), Vec::new(), 0, 0);
-    while i < old.len() || j < new.len() {
-        if i < old.len() && j < new.len() && old[i] == new[j] {
-            (i, j) = (i + 1, j + 1);
-        } else if j == new.len() || (i < old.len() && common[i + 1][j] >= common[i][j + 1]) {
-            removed.push(old[i]);
-            i += 1;
-        } else {
-            added.push(new[j]);
-            j += 1;
-        }
-    }
-    (removed, added)
+/// Formats the removed and added lines of a text. A line that ends in whitespace is quoted, because
+/// the whitespace may be the only difference.
+fn changed_lines(before: Option<&str>, after: Option<&str>) -> Vec<String> {
+    let format = |line| {
+        let (sign, text) = match line {
+            Line::Unchanged(_) => return None,
+            Line::Removed(text) => ('-', text),
+            Line::Added(text) => ('+', text),
+        };
+        Some(match text {
+            "" => format!("  {sign}"),
+            _ if text.trim_end() == text => format!("  {sign} {}", printable(text)),
+            _ => format!("  {sign} {}", inline(Some(&text.into()))),
+        })
+    };
+    let lines = anneal_diff::lines(before, after);
+    lines.into_iter().filter_map(format).collect()
 }
 
 /// Formats the difference between a property's actual and declared value.
@@ -281,23 +241,23 @@ pub(super) fn of_drift(difference: &v1::PropertyDifference) -> Vec<String> {
     if !found.is_empty() && is_hidden(found) && is_hidden(desired) {
         return vec![format!("{name}: a hidden value differs")];
     }
-    let (actual, expected) = (side(found), side(desired));
-    match (actual.text(), expected.text()) {
-        (Some(old), Some(new)) if old.contains('\n') || new.contains('\n') => {
-            let mut lines = vec![format!("{name}: (- actual, + expected)")];
-            lines.extend(format_line_diff(old, new));
-            lines
-        }
-        _ => vec![format!(
+    let (actual, expected) = (parse(found), parse(desired));
+    let (actual, expected) = (actual.as_ref(), expected.as_ref());
+    match text_diff(actual, expected) {
+        Some(changed) => [vec![format!("{name}: (- actual, + expected)")], changed].concat(),
+        None => vec![format!(
             "{name}: is {}, expected {}",
-            actual.abbreviated(),
-            expected.abbreviated()
+            inline(actual),
+            inline(expected)
         )],
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use anneal_test_support::edits::edited_value;
+    use serde_json::json;
+
     use super::*;
 
     fn change(before: &str, after: &str) -> v1::PropertyChange {
@@ -353,12 +313,48 @@ mod tests {
     }
 
     #[test]
-    fn long_value_is_cut_around_the_difference() {
-        let long = |end: &str| format!("\"{}{end}\"", "x".repeat(500));
-        let shown = shown(&long("80"), &long("8080"));
-        assert!(shown.contains("x80 → …"), "{shown}");
-        assert!(shown.ends_with("x8080"), "{shown}");
-        assert!(shown.chars().count() < 150, "{shown}");
+    fn long_list_shows_each_changed_element() {
+        let rule = |port: u32, from: &str| json!({"protocol": "tcp", "port": port, "from": from});
+        let before = json!([
+            rule(80, "a"),
+            rule(1, "a"),
+            rule(22, "10.0.0.0/8"),
+            rule(2, "a"),
+            3
+        ]);
+        let after = json!([
+            0,
+            rule(80, "a"),
+            rule(1, "a"),
+            rule(22, "0.0.0.0/0"),
+            rule(2, "a")
+        ]);
+        assert_eq!(
+            shown(&before.to_string(), &after.to_string()),
+            "p[0]: (added) 0\np[3].from: 10.0.0.0/8 → 0.0.0.0/0\np[4]: (removed) 3"
+        );
+        assert_eq!(shown("[1,2]", "[1,3]"), "p: [1,2] → [1,3]");
+    }
+
+    #[test]
+    fn trailing_whitespace_is_visible() {
+        let shown = shown(r#""a\nb""#, r#""a \nb""#);
+        assert_eq!(shown, "p:\n  - a\n  + \"a \"");
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn every_changed_value_appears_in_the_text(edit in edited_value()) {
+            let (before, after) = (edit.before.to_string(), edit.after.to_string());
+            let created = of_new_value(&change("", &after)).join("\n");
+            let (updated, removed) = (shown(&before, &after), shown(&before, ""));
+            for word in &edit.changed_words {
+                let whole = if after.contains(word) { &created } else { &removed };
+                for text in [&updated, whole] {
+                    proptest::prop_assert!(text.contains(word), "{} is missing:\n{}", word, text);
+                }
+            }
+        }
     }
 
     #[test]
@@ -369,13 +365,10 @@ mod tests {
         };
         assert_eq!(
             shown(&text(80, "a"), &text(81, "b")),
-            "p:\n  - port = 80\n  - user = a\n  + port = 81\n  + user = b"
+            "p:\n  - port = 80\n  + port = 81\n  - user = a\n  + user = b"
         );
         let all = |word: &str| Value::from(format!("{word}\n").repeat(1000)).to_string();
-        assert_eq!(
-            shown(&all("a"), &all("b")).lines().count(),
-            2 * MAX_DIFF_LINES + 3
-        );
+        assert_eq!(shown(&all("a"), &all("b")).lines().count(), 2001);
         assert!(shown("\"a\\nb\\n\"", "\"a\\nb\"").contains("line endings"));
     }
 

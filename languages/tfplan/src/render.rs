@@ -4,7 +4,6 @@
 //! tools such as Atlantis match those sentences. Resources are written one at a time, so memory
 //! does not grow with the size of the plan.
 
-mod align;
 mod blocks;
 mod diff;
 mod printer;

@@ -187,3 +187,18 @@ pub(crate) fn extras(
     });
     documents.collect()
 }
+
+/// Returns the note of a plan that trusts the drift check at `observed_ms`. `planned_at` is the
+/// plan's Unix time in seconds. The age refers to that time, because reviews store the text.
+pub(crate) fn drift_check_note(observed_ms: u64, planned_at: i64) -> String {
+    let seconds = (planned_at.max(0).cast_unsigned()).saturating_sub(observed_ms / 1000);
+    let age = match (seconds / 3600, seconds / 60 % 60, seconds % 60) {
+        (0, 0, seconds) => format!("{seconds} s"),
+        (0, minutes, seconds) => format!("{minutes} min {seconds} s"),
+        (hours, minutes, _) => format!("{hours} h {minutes} min"),
+    };
+    format!(
+        "this plan relies on a drift check that ran {age} before the plan.\n\
+         To read every object instead, pass -refresh=true."
+    )
+}

@@ -12,6 +12,14 @@ use anneal_provider_core::{
 use anneal_statemachine::command::Policy;
 use serde_json::Value as Json;
 
+/// Returns whether the difference at `pointer` only reports the new value of a computed attribute.
+///
+/// A restarted process has such a difference, which is not drift. The provider reports the
+/// difference because only an update stores new attributes.
+pub fn is_computed(type_name: &str, pointer: &str) -> bool {
+    (type_name, pointer) == ("Anneal::Process", "/pid")
+}
+
 /// The reason why a drift check could not compare an object with its declaration.
 #[derive(Debug)]
 pub struct DriftReadError {

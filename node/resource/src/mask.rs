@@ -12,6 +12,10 @@ use crate::secrets::Secrets;
 
 /// Values are truncated to this length, because differences are stored in log entries.
 const MAX_VALUE_BYTES: usize = 512;
+/// Length of the excerpt of a longer string, in characters. Leaves room for the escapes of JSON.
+const EXCERPT_CHARS: usize = 80;
+/// Number of characters that an excerpt shows before the first difference.
+const CONTEXT_CHARS: usize = 16;
 
 /// A property difference that is safe to display.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,10 +33,51 @@ impl MaskedDifference {
     pub fn is_hidden(&self) -> bool {
         self.desired == masked_json() && self.found == self.desired
     }
+
+    /// Cuts long values to a size that a log entry can store. Strings keep the part in which they
+    /// first differ.
+    #[must_use]
+    pub fn shortened(&self) -> Self {
+        let mut values = [self.desired.clone(), self.found.clone()];
+        if values.iter().any(|it| it.len() > MAX_VALUE_BYTES)
+            && let [Ok(one), Ok(other)] = values
+                .each_ref()
+                .map(|it| serde_json::from_str::<String>(it))
+        {
+            let same = one.chars().zip(other.chars()).take_while(|(a, b)| a == b);
+            let skipped = same.count().saturating_sub(CONTEXT_CHARS);
+            values = [excerpt(&one, skipped), excerpt(&other, skipped)];
+        }
+        let [desired, found] = values.map(truncate_value);
+        Self {
+            path: self.path.clone(),
+            desired,
+            found,
+        }
+    }
+}
+
+/// Returns the part of `text` that follows the first `skipped` characters, as JSON.
+fn excerpt(text: &str, skipped: usize) -> String {
+    let mut rest = text.chars().skip(skipped);
+    let shown: String = rest.by_ref().take(EXCERPT_CHARS).collect();
+    let left = if skipped > 0 { "…" } else { "" };
+    let right = if rest.next().is_some() { "…" } else { "" };
+    serde_json::Value::from(format!("{left}{shown}{right}")).to_string()
+}
+
+/// Like [`masked_in_full`], but each difference is [shortened](MaskedDifference::shortened).
+pub fn masked(
+    differences: &[PropertyDifference],
+    secrets: Option<&Secrets>,
+    schema: Option<&TypeSchema>,
+) -> Vec<MaskedDifference> {
+    let whole = masked_in_full(differences, secrets, schema);
+    whole.iter().map(MaskedDifference::shortened).collect()
 }
 
 /// Masks the secret values in `differences`. If `secrets` is `None`, all values are masked.
-pub fn masked(
+pub fn masked_in_full(
     differences: &[PropertyDifference],
     secrets: Option<&Secrets>,
     schema: Option<&TypeSchema>,
@@ -55,7 +100,7 @@ pub fn masked(
             // A provider may copy a secret into a property that the template does not set.
             let mut value = value.clone();
             scrub::json(&texts, &mut value);
-            truncate_value(value.to_string())
+            value.to_string()
         };
         MaskedDifference {
             desired: show(&difference.desired),
@@ -84,7 +129,7 @@ pub(crate) fn pointer(path: &PropertyPath) -> String {
 }
 
 /// Returns whether two JSON pointers are equal, or either is a prefix of the other.
-fn pointers_overlap(one: &str, other: &str) -> bool {
+pub fn pointers_overlap(one: &str, other: &str) -> bool {
     let within = |inner: &str, outer: &str| {
         inner
             .strip_prefix(outer)
@@ -163,6 +208,20 @@ mod tests {
         );
         let hidden = masked(&edited, Some(&at(&["/content"])), schema).remove(0);
         assert!(hidden.is_hidden());
+    }
+
+    #[test]
+    fn long_strings_are_shortened_around_their_first_difference() {
+        let long = |end: &str| json!(format!("{}{end}", "x".repeat(600)));
+        let differences = [PropertyDifference {
+            path: PropertyPath::property("content"),
+            desired: long("a"),
+            found: long("b"),
+        }];
+        let whole = masked_in_full(&differences, Some(&at(&[])), None).remove(0);
+        assert_eq!(whole.found, long("b").to_string());
+        let expected = format!("\"…{}b\"", "x".repeat(CONTEXT_CHARS));
+        assert_eq!(whole.shortened().found, expected);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 mod binaries;
 mod cli;
 mod daemon;
+pub mod edits;
 mod leases;
 mod ports;
 mod process;

@@ -80,6 +80,7 @@ pub(crate) fn with_overview(root: Command) -> Command {
         "\nThis build is only a client, without local state, serve, config and heat.\nSelect a \
          cluster with --endpoints HOST:PORT.\n"
     });
+    text.push_str("To use OpenTofu's commands and flags, run `anneal tofu COMMAND`.\n");
     text.push_str("For details, run `anneal COMMAND -h` or `anneal help all`.");
     root.override_help(text)
 }

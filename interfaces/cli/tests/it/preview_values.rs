@@ -80,6 +80,43 @@ fn preview_shows_old_and_new_values() {
 }
 
 #[test]
+fn drifted_and_edited_property_shows_the_actual_value() {
+    let directory = directory();
+    let dir = directory.path();
+    let added = "x".repeat(600);
+    let actual = format!("first\n{added}\nport = 81\nlast\n");
+    fs::write(dir.join("conf"), actual).expect("the file can be written");
+    fs::write(dir.join("login"), "halibut").expect("the file can be written");
+    let edits = ["-p", "port=8080", "-p", "password=herring"];
+    let plan = run(dir, &[&["plan", "shop.yaml"][..], &edits].concat()).stdout;
+    let expected =
+        format!("content:\n        - {added}\n        - port = 81\n        + port = 8080\n");
+    assert!(plan.contains(&expected), "{plan}");
+    assert!(
+        !plan.contains("halibut") && !plan.contains("herring"),
+        "{plan}"
+    );
+}
+
+#[test]
+fn restarted_process_has_not_drifted() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let dir = directory.path();
+    let template = "heat_template_version: 2021-04-16
+resources:
+  web: { type: Anneal::Process, properties: { command: exec sleep 120 } }
+";
+    fs::write(dir.join("shop.yaml"), template).expect("a template");
+    run(dir, &["up", "-f", "shop.yaml", "--drift", "report"]);
+    run(dir, &["resource", "restart", "shop", "web"]);
+    let plan = anneal_in(dir, &["plan", "shop.yaml"]).stdout;
+    let check = anneal_in(dir, &["stack", "check", "shop"]).stdout;
+    run(dir, &["down", "shop"]);
+    assert!(plan.contains("The stack matches the template"), "{plan}");
+    assert!(check.contains(" 0 drifted"), "{check}");
+}
+
+#[test]
 fn hidden_value_change_is_reported_without_values() {
     let directory = directory();
     let dir = directory.path();

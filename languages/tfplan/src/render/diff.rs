@@ -1,11 +1,10 @@
 //! Compares a value before and after a change, and matches each old attribute or element with its
 //! new counterpart.
 
-use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 use anneal_hcl_value::{Data, Path, Step, Type, Value};
 
-use super::align::{align, fingerprint};
 use super::printer::Symbol;
 
 /// A value before and after a change. An absent side means that the value is added or removed.
@@ -150,11 +149,8 @@ impl<'a> Diff<'a> {
 
     /// Returns a diff for each key that appears in the old or the new value, sorted by key.
     pub(super) fn entries(&self) -> Vec<(&'a str, Self)> {
-        let keys: BTreeSet<&str> = self
-            .sides()
-            .flat_map(|value| value.entries().keys())
-            .map(|key| &**key)
-            .collect();
+        let keys = self.sides().flat_map(|value| value.entries().keys());
+        let keys = anneal_diff::keys(keys.map(|key| &**key));
         keys.into_iter().map(|key| (key, self.get(key))).collect()
     }
 
@@ -164,16 +160,7 @@ impl<'a> Diff<'a> {
         let [before, after] =
             [self.before, self.after].map(|side| side.map_or(&[][..], Value::items));
         let is_set = self.is_set();
-        let pairs = if before.is_empty() || after.is_empty() {
-            let removed = (0..before.len()).map(|old| (Some(old), None));
-            removed
-                .chain((0..after.len()).map(|new| (None, Some(new))))
-                .collect()
-        } else {
-            let [old, new] =
-                [before, after].map(|items| items.iter().map(fingerprint).collect::<Vec<_>>());
-            align(&old, &new, |_, _| !is_set)
-        };
+        let pairs = anneal_diff::elements(before, after, !is_set, fingerprint);
         let element = |(old, new): (Option<usize>, Option<usize>)| {
             let step = new.or(old).filter(|_| !is_set).map(Step::Index);
             self.part(
@@ -184,6 +171,28 @@ impl<'a> Diff<'a> {
         };
         pairs.into_iter().map(element).collect()
     }
+}
+
+/// Hashes a value's data, for matching old and new elements in a diff. Ignores the value's type,
+/// and marks such as "sensitive".
+fn fingerprint(value: &Value) -> u64 {
+    fn feed(value: &Value, hasher: &mut DefaultHasher) {
+        match value.data() {
+            Data::Null => 0_u8.hash(hasher),
+            Data::Unknown(_) => 1_u8.hash(hasher),
+            Data::Bool(value) => (2_u8, value).hash(hasher),
+            Data::Number(number) => (3_u8, number.to_string()).hash(hasher),
+            Data::String(text) => (4_u8, text).hash(hasher),
+            _ => {
+                (5_u8, value.items().len(), value.entries().len()).hash(hasher);
+                value.entries().keys().for_each(|key| key.hash(hasher));
+                value.children().for_each(|child| feed(child, hasher));
+            }
+        }
+    }
+    let mut hasher = DefaultHasher::new();
+    feed(value, &mut hasher);
+    hasher.finish()
 }
 
 /// Compares two values leniently: null equals an empty string or collection, and marks such as

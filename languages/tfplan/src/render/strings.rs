@@ -1,8 +1,8 @@
 //! Prints diffs of JSON strings field by field, and of multi-line strings line by line.
 
+use anneal_diff::Line;
 use anneal_hcl_value::Value;
 
-use super::align::align;
 use super::diff::Diff;
 use super::printer::{Printer, Symbol};
 use super::values::{self, Label};
@@ -57,28 +57,17 @@ pub(super) fn structured(printer: &mut Printer, label: &Label, diff: &Diff<'_>) 
 }
 
 fn lines(printer: &mut Printer, texts: [Option<&str>; 2]) {
-    // A trailing newline would print as an extra empty line. Hide that line only if both the old
-    // and the new text have it, so that adding or removing the newline stays visible.
-    let terminated = texts.into_iter().flatten().all(|text| text.ends_with('\n'));
-    let [before, after] = texts.map(|text| match text {
-        Some(text) => text[..text.len() - usize::from(terminated)]
-            .split('\n')
-            .collect(),
-        None => Vec::new(),
-    });
     let is_update = texts[0]
         .zip(texts[1])
         .is_some_and(|(before, after)| before != after);
-    let line = |pair| match pair {
-        (Some(old), None) if is_update => Some((Symbol::REMOVED, before[old])),
-        (None, Some(new)) if is_update => Some((Symbol::ADDED, after[new])),
-        (Some(old), _) => Some((Symbol::UNCHANGED, before[old])),
-        (None, new) => new.map(|new: usize| (Symbol::UNCHANGED, after[new])),
+    let line = |line| match line {
+        Line::Removed(text) if is_update => (Symbol::REMOVED, text),
+        Line::Added(text) if is_update => (Symbol::ADDED, text),
+        Line::Unchanged(text) | Line::Removed(text) | Line::Added(text) => {
+            (Symbol::UNCHANGED, text)
+        }
     };
-    let lines: Vec<(Symbol, &str)> = align(&before, &after, |_, _| false)
-        .into_iter()
-        .filter_map(line)
-        .collect();
+    let lines = Vec::from_iter(anneal_diff::lines(texts[0], texts[1]).into_iter().map(line));
     let changed: Vec<_> = lines
         .iter()
         .map(|(symbol, _)| !is_update || *symbol != Symbol::UNCHANGED)

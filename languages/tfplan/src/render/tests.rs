@@ -4,8 +4,8 @@ use anneal_hcl_config::address::{InstanceKey, ModulePath, ProviderAddress, Provi
 use anneal_hcl_plan::{ActionReason, CheckResult, InstanceCheck, OutputChange, ProviderInstance};
 use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting, Schema};
 use anneal_hcl_value::{Marks, Path, Step, Type, Value, json};
+use anneal_test_support::edits::edited_value;
 
-use super::align::align;
 use super::*;
 
 /// Decodes JSON in which `"?"` is unknown, a string that starts with `!` is sensitive, and an
@@ -341,15 +341,17 @@ fn quoted_secret_is_masked_without_hiding_the_change() {
     );
 }
 
-#[test]
-fn long_sequences_align_without_a_table() {
-    let before: Vec<u32> = (0..50_000).collect();
-    let mut after = before.clone();
-    after.swap(1, 49_998);
-    let unpaired = align(&before, &after, |_, _| false)
-        .into_iter()
-        .filter(|pair| pair.0.is_none() || pair.1.is_none());
-    assert_eq!(unpaired.count(), 4);
+proptest::proptest! {
+    #[test]
+    fn every_changed_value_appears_in_the_text(edit in edited_value()) {
+        let object = |input, password| format!(r#"{{"input": {input}, "password": "{password}"}}"#);
+        let (before, after) = (object(&edit.before, "hunter2"), object(&edit.after, "swordfish"));
+        let text = text([change("x_server.a", Action::Update, &before, &after)]);
+        for word in &edit.changed_words {
+            proptest::prop_assert!(text.contains(word), "{} is missing:\n{}", word, text);
+        }
+        proptest::prop_assert!(!text.contains("hunter2") && !text.contains("swordfish"));
+    }
 }
 
 #[test]

@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use anneal_definition::PartlyEvaluated;
 use anneal_provider_core::is_hosted;
+use anneal_resource::mask::MaskedDifference;
 use anneal_statemachine::{
     command::{Definition, DriftPolicy},
     id::{InstanceId, Text},
@@ -13,7 +15,7 @@ use anneal_statemachine::{
 use anneal_submission::{SubmitError, property_path};
 
 use super::{
-    change::drift_change,
+    actual::show_actual,
     observe::{Observations, drift_of},
     planned_change::{PlannedChange, ResourceInstances},
     planned_values::PlannedValues,
@@ -111,6 +113,18 @@ impl Planner<'_> {
                 None if change.action == "unchanged" => {}
                 None if drift.is_some() => self.plan_repair(name, definition, instances, change)?,
                 None => self.plan_retry(definition, instances, change),
+            }
+        }
+        if change.action == "replace" && drift.is_some() && !is_hosted(&definition.type_name) {
+            let after = evaluate(self.evaluator, &definition.body, &PlannedValues::new(self))?;
+            for difference in self.overwritten(*id, &after) {
+                let path = property_path(&after.properties, &difference.path);
+                if (change.properties.iter()).any(|it| path.top() == Some(it.as_str())) {
+                    show_actual(
+                        &mut change.changes,
+                        &self.displayed_difference(difference, &after),
+                    );
+                }
             }
         }
         change.is_forced = live.forced.contains(name) && change.action == "replace";
@@ -219,7 +233,7 @@ impl Planner<'_> {
         instances: &ResourceInstances,
         change: &mut PlannedChange,
     ) -> Result<(), SubmitError> {
-        let (Some((id, row, _)), Some(live)) = (&instances.current, &self.live) else {
+        let Some((id, row, _)) = &instances.current else {
             return Ok(());
         };
         let Some(drift) = self.drift(*id, row) else {
@@ -246,13 +260,7 @@ impl Planner<'_> {
             _ => {}
         }
         let after = evaluate(self.evaluator, &definition.body, &lookup)?;
-        let mut differences = live.observations.differences(*id).to_vec();
-        // A drifted value that the template now declares needs no repair.
-        let declared = serde_json::Value::from(after.properties.clone());
-        differences.retain(|it| {
-            let found = serde_json::from_str::<serde_json::Value>(&it.found);
-            !found.is_ok_and(|found| declared.pointer(&it.path) == Some(&found))
-        });
+        let differences = self.overwritten(*id, &after);
         let paths: Vec<_> = (differences.iter())
             .map(|it| property_path(&after.properties, &it.path))
             .collect();
@@ -265,18 +273,37 @@ impl Planner<'_> {
             }
         }
         let mut shown: BTreeSet<String> = change.properties.iter().cloned().collect();
-        let undeclared = differences.iter().zip(&paths);
-        let undeclared =
-            undeclared.filter(|(_, it)| it.top().is_some_and(|it| !shown.contains(it)));
-        change
-            .changes
-            .extend(undeclared.map(|(it, _)| drift_change(it)));
+        // The changes of a Terraform object already start from its refreshed state.
+        let is_refreshed = |top| is_hosted(&definition.type_name) && shown.contains(top);
+        for (difference, path) in differences.iter().zip(&paths) {
+            if path.top().is_some_and(|top| !is_refreshed(top)) {
+                show_actual(
+                    &mut change.changes,
+                    &self.displayed_difference(difference, &after),
+                );
+            }
+        }
         shown.extend(drifted.into_iter().map(str::to_owned));
         change.properties = shown.into_iter().collect();
         if change.reason.is_empty() {
             change.reason = reason;
         }
         Ok(())
+    }
+
+    /// Returns the drift that applying `after` overwrites. A drifted value that the template now
+    /// declares needs no repair.
+    fn overwritten(&self, id: InstanceId, after: &PartlyEvaluated) -> Vec<&MaskedDifference> {
+        let declared = serde_json::Value::from(after.properties.clone());
+        let is_overwritten = |it: &&MaskedDifference| {
+            let found = serde_json::from_str::<serde_json::Value>(&it.found);
+            !found.is_ok_and(|found| declared.pointer(&it.path) == Some(&found))
+        };
+        let found = self
+            .live
+            .iter()
+            .flat_map(|it| it.observations.differences(id));
+        found.filter(is_overwritten).collect()
     }
 
     /// Records in `change` why the resource is updated, if the cause is an earlier failure or a

@@ -131,7 +131,7 @@ impl Planner<'_> {
         let names = differences.iter().filter_map(|it| it.path.top());
         let names: BTreeSet<String> = names.map(str::to_owned).collect();
         let schema = self.schema(&definition.type_name);
-        let shown = mask::masked(&differences, Some(secrets), schema).into_iter();
+        let shown = mask::masked_in_full(&differences, Some(secrets), schema).into_iter();
         let changes = shown.map(|it| v1::PropertyChange {
             hidden: it.is_hidden(),
             property: it.path,

@@ -18,14 +18,14 @@ use anneal_resource::{
     compliance::{ComplianceCache, PendingCall},
     computed::{ConfigError, ConfigSources},
     config::{ResolvedConfig, declared_config, is_hcl},
-    ignore::{DriftReadError, ignored_paths, read_drift, remove_ignored},
+    ignore::{DriftReadError, ignored_paths, is_computed, read_drift, remove_ignored},
     mask::{MaskedDifference, masked},
     parameters::stored_parameters,
     sandbox::RunPurpose,
     secrets::{self, Secrets},
     values::{ChunkValues, ResolvedValues, StoredValue},
 };
-use anneal_statemachine::command::{DriftObservation, ObserveItem, Reference};
+use anneal_statemachine::command::{DriftObservation, DriftPolicy, ObserveItem, Reference};
 use anneal_statemachine::digest::Digest;
 use anneal_statemachine::id::{InstanceId, StackId, Text};
 use anneal_statemachine::level::Feature;
@@ -82,6 +82,7 @@ pub(super) struct SettledInstance {
     is_background: bool,
     /// Whether to report changed attributes. A `.tf` plan skips objects without a report.
     watches_attributes: bool,
+    drift_policy: DriftPolicy,
     host_bound: bool,
     /// Whether the resource only reads external data, as a data source does. For such a resource,
     /// any changed attribute counts as drift.
@@ -253,6 +254,8 @@ impl DriftReader {
                     && !definition.type_name.starts_with(DATA_SOURCE_PREFIX)
                     && !row.consent.has_new_attributes
                     && machine.feature_level() >= Feature::Permits.since(),
+                drift_policy: (resource.policy.and_then(|policy| policy.drift))
+                    .unwrap_or(stack.row.options.drift),
                 host_bound: row.traits.host_bound,
                 read_only: resource.policy.is_some_and(|policy| policy.read_only),
                 ignored: ignored_paths(resource.policy),
@@ -359,9 +362,15 @@ impl DriftReader {
                     found.differences =
                         changed_results(&before.rows, &found.made, &settled.ignored);
                 }
+                let mut differences = Vec::new();
                 if !found.differences.is_empty() {
-                    let differences =
-                        self.masked(settled, &found.differences, configured.secrets)?;
+                    differences = self.masked(settled, &found.differences, configured.secrets)?;
+                }
+                // Without a repair that stores the new attribute, the report would never clear.
+                if settled.drift_policy != DriftPolicy::Heal {
+                    differences.retain(|it| !is_computed(type_name, &it.path));
+                }
+                if !differences.is_empty() {
                     return Ok(RefreshOutcome::Different(
                         describe_changes(&differences),
                         differences,

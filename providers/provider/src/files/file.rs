@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::excerpt::TextWindow;
 use super::fs_util::{error_before_effect, is_not_found};
-use super::inspect::{ContentSummary, OpenedObject};
+use super::inspect::{ContentSummary, OpenedObject, WHOLE_TEXT_BYTES};
 use super::object::{FsObject, Placement};
 use anneal_provider_core::call::CallContext;
 use anneal_provider_core::compare::Comparison;
@@ -165,6 +165,11 @@ impl FsObject for File {
         }
         let desired = desired.and_then(|bytes| std::str::from_utf8(bytes).ok());
         let (desired, found) = match desired.zip(as_text(&found)) {
+            Some((desired, text))
+                if text.text.len() == found.length && desired.len() <= WHOLE_TEXT_BYTES =>
+            {
+                (desired.to_owned(), text.text.to_owned())
+            }
             Some((desired, text)) => (
                 TextWindow::whole(desired).excerpt(found.differs_at),
                 text.excerpt(found.differs_at),
@@ -195,7 +200,10 @@ impl FsObject for File {
 }
 
 fn as_text(found: &ContentSummary) -> Option<TextWindow<'_>> {
-    TextWindow::from_bytes(&found.window, found.window_offset, found.length)
+    match &found.whole {
+        Some(whole) => TextWindow::from_bytes(whole, 0, found.length),
+        None => TextWindow::from_bytes(&found.window, found.window_offset, found.length),
+    }
 }
 
 fn prefixed_digest(digest: &str) -> String {

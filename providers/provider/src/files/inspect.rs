@@ -13,6 +13,9 @@ use sha2::{Digest, Sha256};
 
 use anneal_provider_core::sandbox::PinnedPath;
 
+/// Maximum size of a text that a difference quotes in full. Longer texts get an excerpt, so that a
+/// huge file cannot exhaust the memory or fill the plan.
+pub(super) const WHOLE_TEXT_BYTES: usize = 64 * 1024;
 /// Size of the read buffer.
 const READ_BYTES: usize = 64 * 1024;
 /// When a file differs from its expected content, at most this many bytes around the first
@@ -73,6 +76,8 @@ pub(super) struct ContentSummary {
     pub(super) window: Vec<u8>,
     /// Offset of `window` in the file.
     pub(super) window_offset: usize,
+    /// The content, if the file has at most [`WHOLE_TEXT_BYTES`].
+    pub(super) whole: Option<Vec<u8>>,
 }
 
 /// Opens `path` without following a symbolic link and without blocking on a FIFO.
@@ -138,6 +143,7 @@ struct ContentComparison<'a> {
     differs_at: Option<usize>,
     /// The bytes just before and after the first difference.
     window: Vec<u8>,
+    whole: Vec<u8>,
 }
 
 impl<'a> ContentComparison<'a> {
@@ -147,12 +153,16 @@ impl<'a> ContentComparison<'a> {
             length: 0,
             differs_at: None,
             window: Vec::new(),
+            whole: Vec::new(),
         }
     }
 
     fn push(&mut self, bytes: &[u8]) {
         let before = self.length;
         self.length += bytes.len();
+        if self.length <= WHOLE_TEXT_BYTES {
+            self.whole.extend_from_slice(bytes);
+        }
         if self.differs_at.is_none() {
             let rest = self.expected.get(before..).unwrap_or_default();
             let same = bytes
@@ -185,6 +195,7 @@ impl<'a> ContentComparison<'a> {
             length: self.length,
             differs_at,
             window: self.window,
+            whole: (self.length <= WHOLE_TEXT_BYTES).then_some(self.whole),
             window_offset: differs_at - WINDOW_BEFORE_BYTES.min(differs_at),
         }
     }

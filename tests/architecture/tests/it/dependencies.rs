@@ -15,6 +15,7 @@ const RULES: &[Rule] = &[
     ("anneal-oidc", &["anneal-atomic-file"]),
     ("anneal-seal", &["anneal-atomic-file"]),
     ("anneal-collections", &[]),
+    ("anneal-diff", &[]),
     ("anneal-memory", &[]),
     ("anneal-mask", &[]),
     ("anneal-request", &[]),
@@ -191,6 +192,7 @@ const RULES: &[Rule] = &[
     (
         "anneal-tfplan",
         &[
+            "anneal-diff",
             "anneal-hcl-config",
             "anneal-hcl-eval",
             "anneal-hcl-functions",
@@ -409,6 +411,7 @@ const RULES: &[Rule] = &[
         &[
             "anneal-client",
             "anneal-definition",
+            "anneal-diff",
             "anneal-hcl-config",
             "anneal-mask",
             "anneal-plan",

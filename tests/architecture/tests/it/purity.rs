@@ -6,9 +6,10 @@ use super::workspace::{self, without_test_module};
 const LANGUAGES: &str = "languages";
 
 /// Crates in or under these directories must be deterministic and free of I/O.
-const PURE_DIRECTORIES: [&str; 4] = [
+const PURE_DIRECTORIES: [&str; 5] = [
     "statemachine",
     "common/collections",
+    "common/diff",
     "common/message",
     LANGUAGES,
 ];

@@ -337,6 +337,8 @@ fn plan_shows_recorded_drift_and_report_only_says_that_it_records_nothing() {
     let project = Project::new(THING).with_provider().served();
     project.ok(&["apply", "--yes", "--observe-interval", "1000h"]);
     project.ok(&["stack", "check", ROOT]);
+    let plan = project.ok(&["plan"]).out;
+    assert!(plan.contains(" s before the plan.\n"), "{plan}");
     project.cloud.set_value("a", 7);
     let report = project
         .anneal()

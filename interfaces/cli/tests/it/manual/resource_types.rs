@@ -21,8 +21,12 @@ fn property_rows(properties: &Value, prefix: &str) -> Vec<[String; 4]> {
     let mut rows = Vec::new();
     for property in items(properties) {
         let name = format!("{prefix}{}", text(&property["name"]));
+        let constraints = items(&property["constraints"]).iter();
+        let allowed = constraints.flat_map(|it| items(&it["allowed_values"]));
+        let allowed = Vec::from_iter(allowed.map(|value| format!("`{value}`")));
         let notes = [
             (property["required"] == true, "required".to_owned()),
+            (!allowed.is_empty(), format!("one of {}", allowed.join(" "))),
             (
                 !property["default"].is_null(),
                 format!("default `{}`", property["default"]),
@@ -93,7 +97,7 @@ fn type_section(name: &str) -> String {
 #[test]
 fn resource_type_reference_is_current() {
     let mut page = "# Resource types\n\nThese types are built in. `anneal provider schema TYPE` \
-                    also shows a type's constraints.\n\
+                    also shows ranges and lengths.\n\
                     [Terraform providers](../guides/terraform-providers.md) and \
                     [Python steps](../guides/python-steps.md)\nadd more types.\n"
         .to_owned();

@@ -1,45 +1,20 @@
 //! Matches the elements of two sequences, in time linear in their length.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
-
-use anneal_hcl_value::{Data, Value};
 
 /// Maximum value of `before.len() * after.len()` for which the exact longest common subsequence is
 /// computed, which needs a table of that size. Larger inputs use a greedy approximation.
 const MAX_TABLE_CELLS: usize = 1 << 18;
 
 /// The positions of an element before and after the change. At least one is present.
-pub(super) type Pair = (Option<usize>, Option<usize>);
-
-/// Hashes a value's data, for matching old and new elements in a diff. Ignores the value's type,
-/// and marks such as "sensitive".
-pub(super) fn fingerprint(value: &Value) -> u64 {
-    fn feed(value: &Value, hasher: &mut DefaultHasher) {
-        match value.data() {
-            Data::Null => 0_u8.hash(hasher),
-            Data::Unknown(_) => 1_u8.hash(hasher),
-            Data::Bool(value) => (2_u8, value).hash(hasher),
-            Data::Number(number) => (3_u8, number.to_string()).hash(hasher),
-            Data::String(text) => (4_u8, text).hash(hasher),
-            _ => {
-                (5_u8, value.items().len(), value.entries().len()).hash(hasher);
-                value.entries().keys().for_each(|key| key.hash(hasher));
-                value.children().for_each(|child| feed(child, hasher));
-            }
-        }
-    }
-    let mut hasher = DefaultHasher::new();
-    feed(value, &mut hasher);
-    hasher.finish()
-}
+pub type Pair = (Option<usize>, Option<usize>);
 
 /// Lines up two sequences for a diff. Returns a pair of old and new indexes for each row, in
 /// display order.
 ///
 /// Equal elements share a row. In each run of differences, removals come before additions. The nth
 /// removal and the nth addition share a row if `pairs_up` accepts their indexes.
-pub(super) fn align<T: Ord>(
+pub(crate) fn align<T: Ord>(
     before: &[T],
     after: &[T],
     pairs_up: impl Fn(usize, usize) -> bool,
@@ -151,4 +126,20 @@ fn walk<T: Eq>(
         }
     }
     matches
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_sequences_align_without_a_table() {
+        let before: Vec<u32> = (0..50_000).collect();
+        let mut after = before.clone();
+        after.swap(1, 49_998);
+        let unpaired = align(&before, &after, |_, _| false)
+            .into_iter()
+            .filter(|pair| pair.0.is_none() || pair.1.is_none());
+        assert_eq!(unpaired.count(), 4);
+    }
 }
