@@ -155,7 +155,8 @@ impl StateLocation {
                 return Ok((state, lock));
             }
             if !std::mem::replace(&mut has_told, true) {
-                crate::run::note("note: waiting for the lock of Terraform's state");
+                let note = b"note: waiting for the lock of Terraform's state\n";
+                let _ = std::io::Write::write_all(&mut std::io::stderr(), note);
             }
             tokio::time::sleep(LOCK_POLL_INTERVAL).await;
         }

@@ -26,7 +26,6 @@ use anneal_hcl_syntax::{
 use tokio::runtime::Handle;
 
 pub use self::protection::{ProtectedBlocks, protected_blocks};
-pub(crate) use self::report::note;
 pub use self::report::report_as_json;
 pub use self::request::{Prepared, RequestOptions, StorableVariables, add_ephemeral_variables};
 pub use self::root::{

@@ -12,16 +12,11 @@ use anneal_tfconfig::PLUGIN_DIRS_FILE;
 use anneal_tfconfig::identity::data_dir;
 
 use crate::Program;
-use crate::parse::split;
-
-pub(crate) const COMMANDS: [&str; 4] = ["test", "login", "logout", "providers mirror"];
+use crate::parse::{PREPARES_TEST, split};
 
 /// Lists the programs that have already received the command. Any of them may be another build of
 /// Anneal, or a script that calls Anneal.
 const TRIED: &str = "_ANNEAL_TRIED_PROGRAMS";
-
-/// Set for the `init` that prepares a `test`, so that another Anneal passes that `init` on too.
-pub(crate) const PREPARES_TEST: &str = "_ANNEAL_PREPARES_TEST";
 
 /// Replaces this process with the real program, which gets the same `arguments`. Returns only if that
 /// fails. `name` is the name of the command.

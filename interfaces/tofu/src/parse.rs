@@ -15,13 +15,19 @@ use crate::command::{
     Edit, EditAction, Fmt, ForceUnlock, Inspect, Output, Shown, VariableOption, Workspace,
 };
 use crate::help::is_command;
-use crate::{Command, Invocation, Mode, Program, hand_over};
+use crate::{Command, Invocation, Mode, Program};
 
 /// Looks up an environment variable.
 type Environment<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 
 /// The commands that have subcommands.
 const GROUPS: [&str; 3] = ["state", "workspace", "providers"];
+
+/// The commands that the real OpenTofu runs.
+const HANDED_OVER: [&str; 4] = ["test", "login", "logout", "providers mirror"];
+
+/// Set for the `init` that prepares a `test`, so that another Anneal passes that `init` on too.
+pub(crate) const PREPARES_TEST: &str = "_ANNEAL_PREPARES_TEST";
 
 /// The commands that accept `-json`.
 const JSON_COMMANDS: [&str; 9] = [
@@ -72,7 +78,7 @@ pub fn parse(
     if wants_help && (name.is_empty() || GROUPS.contains(&name.as_str())) {
         return Ok(invocation);
     }
-    if hand_over::COMMANDS.contains(&name.as_str()) || setting(hand_over::PREPARES_TEST).is_some() {
+    if HANDED_OVER.contains(&name.as_str()) || setting(PREPARES_TEST).is_some() {
         invocation.command = Command::HandOver(name);
         return Ok(invocation);
     }

@@ -11,7 +11,6 @@ use crate::error::Error;
 use crate::settings::{Settings, invalid};
 use crate::state::LockHolder;
 use crate::transport::{Request, Response, Tls, Transport, parse_url};
-use crate::write::lock_info;
 
 pub(crate) const SETTINGS: &str = "address update_method lock_address lock_method unlock_address \
     unlock_method username password headers skip_cert_verification client_ca_certificate_pem \
@@ -187,4 +186,18 @@ fn left_probe(probe: &LockHolder, error: &Error) -> Error {
 /// Returns the setting `name`, or else the variable `TF_HTTP_NAME`.
 fn setting(settings: &Settings, name: &str) -> Result<Option<String>, Error> {
     settings.text_or(name, &[&format!("TF_HTTP_{}", name.to_uppercase())])
+}
+
+/// Describes a lock with all of Terraform's fields, because GitLab requires each.
+pub(crate) fn lock_info(id: &str, operation: &str, who: &str, created: &str) -> String {
+    let info = serde_json::json!({
+        "ID": id,
+        "Operation": operation,
+        "Info": "",
+        "Who": who,
+        "Version": env!("CARGO_PKG_VERSION"),
+        "Created": created,
+        "Path": "",
+    });
+    info.to_string()
 }

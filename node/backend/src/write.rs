@@ -15,11 +15,11 @@ use std::time::SystemTime;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use md5::{Digest, Md5};
 use reqwest::header::HeaderMap;
-use serde_json::json;
 
 use crate::connection::{Backend, Client, Connection};
 use crate::environment::Environment;
 use crate::error::Error;
+use crate::http::lock_info;
 use crate::state::LockHolder;
 use crate::transport::Request;
 
@@ -128,20 +128,6 @@ impl Lock {
             Locking::HeldBy(holder)
         }
     }
-}
-
-/// Describes a lock with all of Terraform's fields, because GitLab requires each.
-pub(crate) fn lock_info(id: &str, operation: &str, who: &str, created: &str) -> String {
-    let info = json!({
-        "ID": id,
-        "Operation": operation,
-        "Info": "",
-        "Who": who,
-        "Version": env!("CARGO_PKG_VERSION"),
-        "Created": created,
-        "Path": "",
-    });
-    info.to_string()
 }
 
 /// The result of an attempt to lock a state.

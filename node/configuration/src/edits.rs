@@ -21,10 +21,9 @@ use prost::Message as _;
 
 use self::addresses::Objects;
 use crate::outputs::constant_outputs;
-use crate::problems::{Failure, to_problems};
+use crate::problems::{Failure, missing_key, to_problems};
 use crate::publishing;
 use crate::record::{self, Record};
-use crate::run::missing_key;
 use crate::stored::{Stored, is_tainted};
 
 /// The edit that a request asks for.

@@ -36,7 +36,6 @@ use anneal_terraform::FileAccess;
 use serde_json::Value as Json;
 
 use self::changes::Changes;
-pub(crate) use self::encryption::missing_key;
 use self::incremental::Skipped;
 use crate::applied::Applied;
 use crate::data_sources::{self, Recorder, Results};

@@ -36,7 +36,7 @@ pub(super) fn print(diagnostics: &[Diagnostic]) {
 }
 
 /// Prints a line to standard error. Write errors are ignored.
-pub(crate) fn note(text: &str) {
+pub(super) fn note(text: &str) {
     let _ = writeln!(io::stderr(), "{text}");
 }
 

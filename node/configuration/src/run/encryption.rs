@@ -4,15 +4,7 @@ use anneal_hcl_config::Config;
 use anneal_hcl_syntax::Diagnostic;
 
 use super::Run;
-
-const ADVICE: &str = "Anneal encrypts its state with a key of its own. Create one with \
-    `openssl rand -hex 32`, and keep it safe. With local state, set ANNEAL_ENCRYPTION_KEY to the key. \
-    On a cluster, start each member with --encryption-key-file.";
-
-pub(crate) fn missing_key() -> Diagnostic {
-    let summary = "state encryption is enforced, but Anneal has no encryption key";
-    Diagnostic::error(summary).with_detail(ADVICE)
-}
+use crate::problems::{ENCRYPTION_ADVICE, missing_key};
 
 impl Run<'_> {
     /// Returns a warning if the configuration asks for encryption, and the member has no key.
@@ -32,7 +24,7 @@ impl Run<'_> {
             return Err(root.encryption.iter().fold(missing_key(), Diagnostic::at));
         }
         let summary = "the state is not encrypted, despite the `encryption` block";
-        let warning = Diagnostic::warning(summary).with_detail(ADVICE);
+        let warning = Diagnostic::warning(summary).with_detail(ENCRYPTION_ADVICE);
         Ok(root.encryption.as_ref().map(|span| warning.at(span)))
     }
 }

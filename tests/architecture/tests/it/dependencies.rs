@@ -365,6 +365,7 @@ const RULES: &[Rule] = &[
             "anneal-mask",
             "anneal-notify",
             "anneal-oidc",
+            "anneal-plan",
             "anneal-planner",
             "anneal-policy",
             "anneal-proto",

@@ -302,9 +302,9 @@ impl Stacks for Canned {
             _ => (revisions()[2..].to_vec(), String::new()),
         };
         Ok(Response::new(v1::HistoryReply {
-            redefined: None,
             revisions,
             next_page_token,
+            ..Default::default()
         }))
     }
 
