@@ -1,279 +1,261 @@
-// Draws a stack's dependency graph. Nodes appear below their dependencies, and a blocking edge takes the
-// colour of the dependency's phase.
+// Draws a dependency graph whose boxes collapse. Items appear below their dependencies, and a box shows the
+// worst state of its contents. The caller's `Scheme` gives the states their meaning.
 
-import { addressLabels, withAddresses } from "./address.js";
 import { el, render, svg } from "./dom.js";
-import { name, number, displayLabel, resourceName } from "./format.js";
-import { BOX_HEIGHT, layout, transitiveReduction, edgeRouter } from "./layout.js";
-import { bar, describeCounts, icon, mostUrgentPhase } from "./phases.js";
-import { toResource, toStack } from "./route.js";
+import { name, number } from "./format.js";
+import { fullName, labels, labelWidth } from "./graph_labels.js";
+import { ancestry, buildTree, essentialLinks, isBox } from "./graph_tree.js";
+import { HEADER, PADDING, layout } from "./layout.js";
 
-/** @typedef {import("./types.js").Overview} Overview */
-/** @typedef {import("./types.js").OverviewNode} OverviewNode */
+/** @typedef {import("./graph_tree.js").Item} Item */
+/** @typedef {import("./graph_tree.js").Edge} Edge */
+/** @typedef {import("./layout.js").Layout} Layout */
+/**
+ * @typedef {object} Scheme
+ * @property {string} title
+ * @property {string[]} states worst first; the last is the state in which nothing happens
+ * @property {string[]} notable the states that open the boxes around them
+ * @property {(state: string) => string} classOf
+ * @property {(state: string) => Element} icon
+ * @property {(state: string) => string} label
+ * @property {(node: Item) => import("./dom.js").Properties} action an `href` or a `click` handler
+ * @property {(item: Item) => Element} [progress] only for states that are phases of work: renders how far
+ *   several resources have got. A dependency then holds up its dependents until it reaches the last state.
+ */
 
 /** Maximum number of dependencies that a screen reader announces per node. */
 const MAX_ANNOUNCED = 5;
-/** Width of a node's icon, padding and border, in pixels. */
-const BOX_PADDING = 42;
-
-const ruler = /** @type {CanvasRenderingContext2D} */ (document.createElement("canvas").getContext("2d"));
+/** Maximum number of states whose counts a box shows. Its tooltip has all of them. */
+const MAX_COUNTS = 2;
+/** Boxes open by themselves while at most this many items are visible. */
+const MAX_VISIBLE = 24;
+/** The same limit for boxes with notable contents. */
+const MAX_VISIBLE_NOTABLE = 40;
+/** @type {Record<string, [number, number]>} */
+const DIRECTIONS = { ArrowDown: [0, 1], ArrowUp: [0, -1], ArrowRight: [1, 0], ArrowLeft: [-1, 0] };
 
 /**
- * @param {{namespace: string, name: string}} stack
+ * @param {Scheme} scheme
  * @param {AbortSignal} signal
  */
-export function graph(stack, signal) {
-  /** @type {Overview | null} */
-  let overview = null;
-  let selected = "";
-  /** The cached layout, with the graph shape and width that it was computed for. */
-  let drawn = {
-    shape: "",
-    availableWidth: 0,
-    result: layout({ revision: 0, nodes: [], edges: [], notable: [] }, 1, 0),
-    edges: new Set(),
-  };
-  /** Key of the only node in the tab order. */
+export function graph(scheme, signal) {
+  const statesOf = (/** @type {Item} */ item) => scheme.states.filter((it) => item.states[it] > 0);
+  const quiet = scheme.states[scheme.states.length - 1];
+  const worst = (/** @type {Item} */ item) => scheme.states.find((it) => item.states[it] > 0) ?? quiet;
+  const rank = (/** @type {Item} */ item) => scheme.states.indexOf(worst(item));
+  const counted = (/** @type {Item} */ item, /** @type {string} */ state) =>
+    `${number(item.states[state])} ${scheme.label(state)}`;
+  /** Returns the states that get a count, because a bar cannot tell one failure from a thousand. */
+  const countedStates = (/** @type {Item} */ item) =>
+    isBox(item) || item.folded ? statesOf(item).filter((it) => scheme.notable.includes(it)).slice(0, MAX_COUNTS) : [];
+
+  let tree = buildTree({ nodes: [], edges: [], boxes: [] }, rank);
+  /** @type {Map<string, boolean>} Whether a box is open, by key. Only the user collapses a box again. */
+  const opened = new Map();
+  const isOpen = (/** @type {Item} */ item) => isBox(item) && opened.get(item.key) === true;
+  /** Index of the selected node, or -1. */
+  let selected = -1;
+  /** Key of the only item in the tab order. */
   let tabStop = "";
 
   const lines = svg("svg", { class: "lines", "aria-hidden": "true" });
-  const boxes = el("ol", { class: "boxes", "aria-label": "Resource dependency graph" });
+  const boxes = el("ol", { class: "boxes", "aria-label": scheme.title });
   const element = el("div", { class: "graph" }, lines, boxes);
 
+  /** Opens the boxes with notable contents, worst first, and then each level of modules that fits. */
+  function openBoxes() {
+    /** @type {(box: Item) => Item[]} */
+    const visible = (box) => box.children.flatMap((it) => (isOpen(it) ? visible(it) : [it]));
+    // The instances of a block say no more than their box if they all have the same state.
+    const isUniform = (/** @type {Item} */ it) => it.type !== "" && !it.children.some(isBox) && statesOf(it).length < 2;
+    for (;;) {
+      const items = visible(tree.root);
+      const closed = items.filter((it) => isBox(it) && !opened.has(it.key));
+      const fits = (/** @type {Item[]} */ more, /** @type {number} */ limit) =>
+        more.reduce((sum, it) => sum + it.children.length - 1, items.length) <= limit;
+      const mixed = closed.filter((it) => !isUniform(it) || (isNamed(it) && it.total <= MAX_VISIBLE));
+      const notable = mixed
+        .filter((it) => scheme.notable.includes(worst(it)) && fits([it], MAX_VISIBLE_NOTABLE))
+        .sort((a, b) => rank(a) - rank(b));
+      const level = scheme.progress && fits(mixed, MAX_VISIBLE) ? mixed : [];
+      const next = items.length === 1 ? closed : notable.length > 0 ? notable.slice(0, 1) : level;
+      if (next.length === 0) return;
+      for (const box of next) opened.set(box.key, true);
+    }
+  }
+
   function draw() {
-    const availableWidth = element.clientWidth;
-    if (!overview || !availableWidth) return;
-    const { nodes, edges } = overview;
-    const wanted = Math.max(0, ...nodes.map(boxWidth));
-    const shape = JSON.stringify([nodes.map((node) => [node.x, node.y]), edges, wanted]);
-    if (shape !== drawn.shape || availableWidth !== drawn.availableWidth)
-      drawn = {
-        shape,
-        availableWidth,
-        result: layout(overview, availableWidth, wanted),
-        edges: transitiveReduction(overview),
-      };
-    const { boxes: positions, width, height } = drawn.result;
-    element.style.height = `${height}px`;
-    /** @type {string[][]} */
-    const requires = nodes.map(() => []);
-    for (const { from, to } of edges) requires[from]?.push(titleOf(nodes[to]));
-    const keys = nodes.map((node) => `${node.folded ? "+" : ""}${node.name} ${node.type}`);
-    if (!keys.includes(tabStop)) tabStop = keys[0] ?? "";
-    const selectedIndex = selectedNode();
-    render(
-      boxes,
-      ...nodes.map((node, at) => {
-        const phase = phaseOf(node);
-        const style = {
-          left: `${positions[at].left}px`,
-          top: `${positions[at].top}px`,
-          width: `${width}px`,
-          height: `${BOX_HEIGHT}px`,
-        };
-        return el(
-          "li",
-          { "data-key": keys[at], style },
-          el(
-            "a",
-            {
-              class: `box is-${phase}${node.folded ? " is-folded" : ""}`,
-              href: hrefOf(node),
-              tabindex: keys[at] === tabStop ? 0 : -1,
-              title: `${titleOf(node)}\n${node.type}\n${describeCounts(node.counts)}`,
-              "aria-current": at === selectedIndex ? "true" : null,
-            },
-            icon(phase),
-            ...content(node),
-            el(
-              "span",
-              { class: "visually-hidden" },
-              node.drifted > 0 && "drifted, ",
-              accessibleDescription(node, requires[at]),
-            ),
-          ),
-        );
-      }),
-    );
-    const edgePath = edgeRouter(drawn.result);
-    const highlighted = selectedIndex < 0 ? new Set() : transitiveDependencies(selectedIndex);
-    render(
-      lines,
-      ...edges.map(({ from, to }, at) => {
-        if (!drawn.edges.has(at) && from !== selectedIndex) return null;
-        const d = edgePath(positions[to], positions[from]);
-        const [phase, dependentPhase] = [
-          mostUrgentPhase(nodes[to].counts),
-          mostUrgentPhase(nodes[from].counts),
-        ];
-        const blockingClass = phase !== "settled" && dependentPhase !== "settled" ? `holds is-${phase}` : "";
-        // If the selected node is waiting, highlight only the path to its blockers.
-        const isHighlighted =
-          highlighted.has(from) && (blockingClass || nodes[selectedIndex].counts.waiting === 0);
-        return svg("path", { d, class: `${blockingClass} ${isHighlighted ? "is-chosen" : ""}` });
-      }),
-    );
+    if (!element.clientWidth) return;
+    const widthOf = (/** @type {Item} */ item) =>
+      labelWidth(item, isOpen(item), countedStates(item).map((it) => counted(item, it)));
+    const laid = layout(tree.root, element.clientWidth, { isOpen, labelWidth: widthOf });
+    element.style.height = `${laid.height}px`;
+    /** @type {Map<Item, Item[]>} */
+    const requires = new Map(tree.edges.map(({ from }) => [tree.nodes[from], []]));
+    for (const { from, to } of tree.edges) requires.get(tree.nodes[from])?.push(tree.nodes[to]);
+    const current = selected < 0 ? null : ancestry(tree.nodes[selected]).find((it) => it.parent && !isOpen(it));
+    const chosen = chosenEdges();
+    /** @type {Element[][]} */
+    const [items, paths] = [[], []];
+    /** @type {(box: Item, inner: Layout, left: number, top: number) => void} */
+    const add = (box, { cells, route }, left, top) => {
+      const essential = essentialLinks(box);
+      for (const link of box.links) {
+        if (!essential.has(link) && !link.edges.some((it) => it.from === selected)) continue;
+        const style = `${holdingClass(link.edges)} ${link.edges.some((it) => chosen.has(it)) ? "is-chosen" : ""}`;
+        const ends = JSON.stringify([link.from, link.to].map((at) => box.children[at].key));
+        const transform = `translate(${left} ${top})`;
+        paths.push(svg("path", { d: route(link), class: style, transform, "data-ends": ends }));
+      }
+      for (const { item, inner, width, height, ...cell } of cells) {
+        const [x, y] = [left + cell.left, top + cell.top];
+        const style = { left: `${x}px`, top: `${y}px`, width: `${width}px`, height: `${height}px` };
+        const frame = inner && `frame ${scheme.classOf(worst(item))}`;
+        const content = control(item, item === current, requires.get(item) ?? []);
+        items.push(el("li", { "data-key": item.key, class: frame, style }, content));
+        if (inner) add(item, inner, x + Math.max(PADDING, (width - inner.width) / 2), y + HEADER);
+      }
+    };
+    add(tree.root, laid, 0, 0);
+    const stop = items.find((it) => it.getAttribute("data-key") === tabStop) ?? items[0];
+    stop?.firstElementChild?.setAttribute("tabindex", "0");
+    render(boxes, ...items);
+    render(lines, ...paths);
+    emphasize();
+  }
+
+  /** Emphasizes the edges of the item under the pointer, or else of the item with the keyboard's focus. */
+  function emphasize() {
+    const active = boxes.querySelector("li > :hover") ?? boxes.querySelector(":focus-visible");
+    const key = active?.parentElement?.getAttribute("data-key");
+    for (const line of [...lines.children]) {
+      const isNear = JSON.parse(line.getAttribute("data-ends") ?? "[]").includes(key);
+      // The last line is drawn on top.
+      if (line.classList.toggle("is-near", isNear)) lines.append(line);
+    }
   }
 
   /**
-   * Returns a node and its transitive dependencies.
-   * @param {number} node
+   * Renders a node, a collapsed box, or the header of an open box.
+   * @param {Item} item
+   * @param {boolean} isCurrent
+   * @param {Item[]} requires
    */
-  function transitiveDependencies(node) {
-    const found = new Set([node]);
-    for (const at of found)
-      for (const edge of overview?.edges ?? []) if (edge.from === at) found.add(edge.to);
-    return found;
+  function control(item, isCurrent, requires) {
+    const counts = countedStates(item).map((it) =>
+      el("span", { class: `badge ${scheme.classOf(it)}` }, counted(item, it)),
+    );
+    const [state, { title, detail }] = [worst(item), labels(item, counts.length > 0)];
+    const isSingle = !isBox(item) && !item.folded;
+    const states = isSingle ? scheme.label(state) : statesOf(item).map((it) => counted(item, it)).join(", ");
+    const toggle = () => (opened.set(item.key, !isOpen(item)), draw());
+    const action = isBox(item) ? { click: toggle, "aria-expanded": String(isOpen(item)) } : scheme.action(item);
+    const isLink = "href" in action;
+    const progress = counts.length === 0 && !isSingle && !isOpen(item) && state !== quiet && scheme.progress?.(item);
+    const kinds = [scheme.classOf(state), !isSingle && "is-folded", statesOf(item).length > 1 && "is-mixed"];
+    return el(
+      isLink ? "a" : "button",
+      {
+        ...action,
+        type: !isLink && "button",
+        class: isOpen(item) ? "header" : `box ${kinds.filter(Boolean).join(" ")}`,
+        tabindex: -1,
+        title: [fullName(item), item.type, states].filter(Boolean).join("\n"),
+        "aria-current": isCurrent && "true",
+      },
+      scheme.icon(state),
+      el("span", { class: "title" }, item.folded ? title : name(title, isSingle ? "name" : "path")),
+      el("span", { class: "kind" }, ...counts, progress, !isOpen(item) && detail && name(detail, "type")),
+      isBox(item) && arrow(),
+      el("span", { class: "visually-hidden" }, states, announced(requires)),
+    );
   }
+
+  /** @param {Edge} edge */
+  const isHolding = ({ from, to }) => scheme.progress && isBusy(tree.nodes[from]) && isBusy(tree.nodes[to]);
+  const isBusy = (/** @type {Item} */ node) => statesOf(node).some((it) => it !== quiet && it !== "drifted");
 
   /**
-   * Returns the index of the selected resource's node, or -1. A resource inside a folded (collapsed) group is
-   * found only if `overview.notable` lists the resource.
+   * An edge that holds up its dependent takes the colour of the dependency's state.
+   * @param {Edge[]} edges
    */
-  function selectedNode() {
-    if (!overview || !selected) return -1;
-    const plain = overview.nodes.findIndex((node) => !node.folded && node.name === selected);
-    return plain >= 0 ? plain : (overview.notable.find((it) => it.name === selected)?.node ?? -1);
+  function holdingClass(edges) {
+    const [blocker] = edges.filter(isHolding).map((it) => tree.nodes[it.to]).sort((a, b) => rank(a) - rank(b));
+    return blocker ? `holds ${scheme.classOf(worst(blocker))}` : "";
   }
 
-  /** @param {OverviewNode} node */
-  function hrefOf(node) {
-    if (!node.folded) return toResource(stack, node.name);
-    const query = new URLSearchParams({ type: node.type, in: node.name });
-    return `${toStack(stack, "resources")}?${query}`;
+  /** Returns the edges to the selected node's transitive dependencies, or to its blockers if it is waiting. */
+  function chosenEdges() {
+    const isWaiting = tree.nodes[selected]?.states.waiting > 0;
+    const found = new Set(selected < 0 ? [] : [selected]);
+    for (const at of found) for (const { from, to } of tree.edges) if (from === at) found.add(to);
+    return new Set(tree.edges.filter((it) => found.has(it.from) && (!isWaiting || isHolding(it))));
   }
 
   boxes.addEventListener("keydown", (event) => {
-    const to = /** @type {Record<string, [number, number]>} */ ({
-      ArrowDown: [0, 1],
-      ArrowUp: [0, -1],
-      ArrowRight: [1, 0],
-      ArrowLeft: [-1, 0],
-    })[event.key];
-    const from = document.activeElement?.closest("li");
-    if (!to || !from || event.ctrlKey || event.metaKey || event.altKey) return;
+    const [direction, from] = [DIRECTIONS[event.key], document.activeElement];
+    if (!direction || !from || event.ctrlKey || event.metaKey || event.altKey) return;
     event.preventDefault();
-    const next = nearest(from, [...boxes.children], to);
-    next?.querySelector("a")?.focus();
+    nearest(from, controls(), direction)?.focus();
   });
   boxes.addEventListener("focusin", ({ target }) => {
     tabStop = /** @type {Element} */ (target).closest("li")?.getAttribute("data-key") ?? "";
-    for (const link of boxes.querySelectorAll("a")) link.tabIndex = link === target ? 0 : -1;
+    for (const it of controls()) it.tabIndex = it === target ? 0 : -1;
   });
+  for (const type of ["pointerover", "pointerleave", "focusin", "focusout"]) boxes.addEventListener(type, emphasize);
+  const controls = () => /** @type {HTMLElement[]} */ ([...boxes.querySelectorAll("a, button")]);
   // Defer drawing: it sets the height, and a `ResizeObserver` callback must not resize its target.
   const observer = new ResizeObserver(() => requestAnimationFrame(draw));
   observer.observe(element);
   signal.addEventListener("abort", () => observer.disconnect(), { once: true });
 
+  /**
+   * Selects a node by its index, and opens the boxes around a newly selected node.
+   * @param {number} index
+   * @param {string} [before] the key of the node that was selected
+   */
+  function select(index, before = tree.nodes[selected]?.key) {
+    selected = index;
+    const node = tree.nodes[index];
+    if (node && node.key !== before) for (const box of ancestry(node)) opened.set(box.key, true);
+    draw();
+  }
+
   return {
     element,
-    /** @param {Overview} next */
-    set(next) {
-      overview = next;
-      draw();
-    },
-    /** @param {string} resource */
-    select(resource) {
-      selected = resource;
-      draw();
+    select,
+    /**
+     * @param {Parameters<typeof buildTree>[0]} next
+     * @param {number} [index] of the selected node
+     */
+    set(next, index = -1) {
+      const before = tree.nodes[selected]?.key ?? "";
+      tree = buildTree(next, rank);
+      openBoxes();
+      select(index, before);
     },
   };
 }
 
 /**
- * Replaces each folded node that contains a single resource with that resource, if its name is known.
- * @param {Overview} overview
- * @returns {Overview}
+ * Returns whether the children of a box have names of their own, unlike the instances of a block or group.
+ * @param {Item} box
  */
-export function withNames(overview) {
-  const names = new Map(overview.notable.map((it) => [it.node, it.name]));
-  const nodes = overview.nodes.map((node, at) => {
-    const own = node.counts.total === 1 && names.get(at);
-    return own ? { ...node, name: own, folded: false } : node;
-  });
-  return { ...overview, nodes };
-}
+const isNamed = (box) => !box.children.some((it) => /^(\[|\/\d+$)/.test(it.name.slice(box.name.length)));
 
-/**
- * Returns the phase to display. Drift is shown only if all of the node's resources are settled.
- * @param {OverviewNode} node
- */
-function phaseOf({ counts, drifted }) {
-  const phase = mostUrgentPhase(counts);
-  return phase === "settled" && drifted > 0 ? "drifted" : phase;
-}
+const arrow = () =>
+  svg("svg", { class: "arrow", viewBox: "0 0 16 16", "aria-hidden": "true" }, svg("path", { d: "M6 4l4 4-4 4" }));
 
-/** @param {OverviewNode} node */
-const titleOf = (node) =>
-  withAddresses(node.folded ? `${shortType(node.type)}${node.name ? ` in ${node.name}` : ""}` : node.name);
-
-/**
- * Returns the last segment of a type name, which is the most specific.
- * @param {string} type
- */
-const shortType = (type) => type.split("::").pop() || "multiple types";
-
-/**
- * Returns the two lines of a resource's node: its name, and its type followed by its module.
- * @param {OverviewNode} node
- */
-function labels(node) {
-  const { title, detail } = addressLabels(node.name, node.type);
-  return { title, detail: `${shortType(node.type)} ${detail}`.trim() };
-}
-
-/**
- * Returns the width in pixels at which no label of a node is cut. The fonts must match the style sheet.
- * @param {OverviewNode} node
- */
-function boxWidth(node) {
-  const measure = (/** @type {string} */ font, /** @type {string} */ text) => {
-    ruler.font = `${font} system-ui, sans-serif`;
-    return Math.ceil(ruler.measureText(text).width) + BOX_PADDING;
-  };
-  // Measure a fixed count, so that the layout stays the same while a group grows.
-  if (node.folded) return measure("600 13px", `000,000 × ${shortType(node.type)}`);
-  const { title, detail } = labels(node);
-  return Math.max(measure("600 13px", title), measure("11.5px", detail));
-}
-
-/** @param {OverviewNode} node */
-function content(node) {
-  if (!node.folded) {
-    const { title, detail } = labels(node);
-    return [
-      el("span", { class: "title" }, name(title)),
-      el("span", { class: "kind" }, name(detail, "type")),
-    ];
-  }
-  const groupLabel = node.name ? [" in ", resourceName(node.name)] : [];
-  const phase = phaseOf(node);
-  // Show a count, because a bar cannot distinguish one failure from a thousand.
-  const isUrgent = phase === "failed" || phase === "on_hold" || phase === "drifted";
-  const affected = phase === "drifted" ? node.drifted : node.counts[phase];
-  const indicator = isUrgent
-    ? el("span", { class: "badge" }, `${number(affected)} ${displayLabel(phase)}`)
-    : bar(node.counts);
-  return [
-    el("span", { class: "title" }, `${number(node.counts.total)} × `, shortType(node.type)),
-    el("span", { class: "kind" }, indicator, ...groupLabel),
-  ];
-}
-
-/**
- * @param {OverviewNode} node
- * @param {string[]} requires
- */
-function accessibleDescription(node, requires) {
-  const phase = node.folded ? describeCounts(node.counts) : displayLabel(mostUrgentPhase(node.counts));
+/** @param {Item[]} requires */
+function announced(requires) {
   const more = requires.length > MAX_ANNOUNCED ? ` and ${requires.length - MAX_ANNOUNCED} more` : "";
-  return `${phase}${requires.length > 0 ? `; requires ${requires.slice(0, MAX_ANNOUNCED).join(", ")}${more}` : ""}`;
+  return requires.length > 0 && `; requires ${requires.slice(0, MAX_ANNOUNCED).map(fullName).join(", ")}${more}`;
 }
 
 /**
- * Returns the nearest node in the given direction.
+ * Returns the nearest control in the given direction.
  * @param {Element} from
- * @param {Element[]} all
+ * @param {HTMLElement[]} all
  * @param {[number, number]} to
  */
 function nearest(from, all, [right, down]) {

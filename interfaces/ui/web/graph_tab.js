@@ -3,9 +3,9 @@
 import { call } from "./api.js";
 import { explain, renderDrifted, renderStackBlockers } from "./blockers.js";
 import { el, render } from "./dom.js";
-import { findDrifted } from "./drift.js";
+import { findDrifted, isOutOfSync } from "./drift.js";
 import { name, output, prose } from "./format.js";
-import { graph, withNames } from "./graph.js";
+import { stackGraph, withNames } from "./graph_stack.js";
 import { poll } from "./live.js";
 import { errorView } from "./notice.js";
 import { resourcePanel } from "./resource.js";
@@ -47,7 +47,7 @@ export function graphView({ ref, stack, checked, signal }, route) {
   /** Set by a drift event, because the drifted resources can change while their count stays the same. */
   let hasNewDrift = false;
 
-  const drawing = graph(ref, signal);
+  const drawing = stackGraph(ref, signal);
   const loading = el("p", { class: "hint" }, "Loading");
   const summaryPanel = el("section", { class: "panel", "aria-labelledby": "summary-title" });
   const side = el("div", { class: "side" }, summaryPanel);
@@ -66,7 +66,8 @@ export function graphView({ ref, stack, checked, signal }, route) {
     if (isDone) explanation = null;
     const { failed, on_hold, in_flight } = current.counts;
     const isInProgress = failed + on_hold === 0 && in_flight > 0 && current.status !== "paused";
-    const convergedTitle = current.drifted > 0 ? "Drift detected" : "Up to date";
+    const quietTitle = current.sync === "in_sync" ? "Up to date" : "Last change applied";
+    const convergedTitle = isOutOfSync(current) ? "Drift detected" : quietTitle;
     const title = isDone ? convergedTitle : isInProgress ? "In progress" : "Blocked by";
     const reasons = isDone
       ? outputs(current)
@@ -105,7 +106,7 @@ export function graphView({ ref, stack, checked, signal }, route) {
   /** @param {Stack} current */
   function outputs(current) {
     const shown = current.outputs.slice(0, MAX_OUTPUTS);
-    if (current.status !== "converged" || shown.length === 0) return [];
+    if (isOutOfSync(current) || shown.length === 0) return [];
     const more = current.outputs.length - shown.length;
     return [
       el(
@@ -140,7 +141,8 @@ export function graphView({ ref, stack, checked, signal }, route) {
     ) {
       isDue = false;
       const startedAt = Date.now();
-      overview = withNames(await call("Stacks/Overview", ref, signal));
+      const fetched = await call("Stacks/Overview", ref, signal);
+      overview = withNames(fetched);
       drawnAt = Date.now();
       // Back off in proportion to the response time, which is long for very large stacks.
       fetchMs = drawnAt - startedAt;
@@ -148,7 +150,7 @@ export function graphView({ ref, stack, checked, signal }, route) {
       isDue ||= overview.revision < (stack()?.revision ?? 0);
       loading.textContent = "This stack has no resources.";
       loading.hidden = overview.nodes.length > 0;
-      drawing.set(overview);
+      drawing.set(fetched);
       draw();
     }
     if (current && (hasNewDrift || current.drifted !== driftCount)) {

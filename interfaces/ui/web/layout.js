@@ -1,104 +1,112 @@
-// Fits the graph into the available width. The member computes the layers and the order of nodes. Layers that
-// are too wide wrap onto more rows, so text is never scaled.
+// Fits the contents of a box into the available width. The member computes their layers and their order.
+// Layers that are too wide wrap onto more rows, so text is never scaled.
 
-/** @typedef {import("./types.js").Overview} Overview */
-/** @typedef {{left: number, top: number}} Box */
+import { groupBy } from "./graph_tree.js";
 
-/** Minimum, usual and maximum horizontal distance between node origins, in pixels. */
-const [MIN_PITCH, USUAL_PITCH, MAX_PITCH] = [132, 214, 420];
-/** A graph with at most this many nodes wraps its layers instead of cutting labels. */
-const MAX_SMALL_GRAPH = 40;
-const GAP = 16;
-export const BOX_HEIGHT = 46;
-/** Vertical distance between layers, including space for edges. */
-const LAYER = BOX_HEIGHT + 34;
-const ROW = BOX_HEIGHT + 24;
+/** @typedef {import("./graph_tree.js").Item} Item */
+/** @typedef {import("./graph_tree.js").Edge} Edge */
+/** @typedef {{left: number, top: number, width: number, height: number}} Rectangle in pixels */
+/** @typedef {Rectangle & {item: Item, inner: Layout | null}} Cell `inner` lays out an open box's contents */
+/**
+ * @typedef {object} Layout
+ * @property {number} width
+ * @property {number} height
+ * @property {Cell[]} cells in the order of the box's children
+ * @property {(edge: Edge) => string} route returns SVG path data
+ */
+/** @typedef {{isOpen: (item: Item) => boolean, labelWidth: (item: Item) => number}} Measures */
+
+const [MIN_NODE_WIDTH, MAX_NODE_WIDTH, NODE_HEIGHT] = [120, 300, 46];
+/** Open boxes are stacked if they would be narrower than this side by side. */
+const MIN_BOX_WIDTH = 240;
+/** An open box with more children than this may use the whole width. */
+const MAX_SMALL_BOX = 8;
+/** The space that an open box adds at its top, and at its other sides. */
+export const [HEADER, PADDING] = [36, 14];
+/** Distance between neighbours. */
+const GAP = 20;
+/** Offsets of the edges that pass through the same gap. */
+const LANES = [0, 5, -5];
+/** Distance between rows, which leaves space for edges. */
+const ROW_GAP = 28;
+/** The same distance if a layer wraps, because more edges cross then. */
+const WRAPPED_ROW_GAP = 44;
 
 /**
- * @param {Overview} overview
- * @param {number} availableWidth in pixels
- * @param {number} wantedWidth the width of a node at which no label is cut
- * @returns {{boxes: Box[], width: number, height: number}} `width` is per node; `height` is the total
+ * @param {Item} box
+ * @param {number} available width in pixels
+ * @param {Measures} measures
+ * @returns {Layout}
  */
-export function layout({ nodes, edges }, availableWidth, wantedWidth) {
-  const parts = connectedComponents(nodes.length, edges).map((part) => layers(part, nodes));
-  const columns = parts.map((part) => part.columns);
-  const wanted = Math.min(MAX_PITCH, wantedWidth + GAP);
-  const minPitch = Math.max(MIN_PITCH, nodes.length <= MAX_SMALL_GRAPH ? wanted : 0);
-  const maxColumns = Math.max(1, Math.floor((availableWidth + GAP) / minPitch));
-  const widest = Math.max(1, ...columns.filter((it) => it <= maxColumns));
-  const pitch = Math.min(
-    Math.max(USUAL_PITCH, wanted),
-    (availableWidth + GAP) /
-      Math.min(maxColumns, Math.max(widest, columns.some((it) => it > maxColumns) ? maxColumns : 1)),
-  );
-  const width = Math.min(pitch, availableWidth) - GAP;
-  /** @type {Box[]} */
-  const boxes = new Array(nodes.length);
-  let [left, top, shelf] = [0, 0, 0];
-  for (const part of parts) {
-    const isWide = part.columns > maxColumns;
-    const placed = isWide ? wrapped(part, maxColumns, pitch) : unwrapped(part, pitch);
-    if (left > 0 && left + placed.width > availableWidth + GAP + 1) [left, top, shelf] = [0, top + shelf, 0];
-    for (const { node, x, y } of placed.places) boxes[node] = { left: left + x, top: top + y };
-    left += placed.width;
-    shelf = Math.max(shelf, placed.height);
-  }
-  return { boxes, width, height: top + shelf };
-}
-
-/**
- * Returns a function that routes an edge around other nodes. An edge that passed behind a node would appear
- * to end at that node.
- * @param {{boxes: Box[], width: number}} laid
- * @returns {(above: Box, below: Box) => string} SVG path data
- */
-export function edgeRouter({ boxes, width }) {
-  const tops = [...new Set(boxes.map((box) => box.top))].sort((a, b) => a - b);
-  const rows = tops.map((top) => ({ top, row: boxes.filter((box) => box.top === top) }));
-  return (above, below) => {
-    const end = below.left + width / 2;
-    let [x, y] = [above.left + width / 2, above.top + BOX_HEIGHT];
-    // Folded nodes can depend on each other, so an edge may point upwards or sideways.
-    if (below.top <= above.top) return `M${x} ${y - BOX_HEIGHT / 2}L${end} ${below.top + BOX_HEIGHT / 2}`;
-    const curve = (/** @type {number} */ left, /** @type {number} */ top) =>
-      `C${x} ${(y + top) / 2} ${left} ${(y + top) / 2} ${left} ${top}`;
-    let path = `M${x} ${y}`;
-    for (const { top, row } of rows) {
-      if (top <= y || top + BOX_HEIGHT >= below.top) continue;
-      let through = x + ((end - x) * (top + BOX_HEIGHT / 2 - y)) / (below.top - y);
-      const hit = row.find(({ left }) => through > left - GAP / 2 && through < left + width + GAP / 2);
-      if (hit) through = through < hit.left + width / 2 ? hit.left - GAP / 2 : hit.left + width + GAP / 2;
-      path += `${curve(through, top)}v${BOX_HEIGHT}`;
-      [x, y] = [through, top + BOX_HEIGHT];
-    }
-    return path + curve(end, below.top);
-  };
-}
-
-/**
- * Computes the transitive reduction: an edge that is implied by a longer path is not drawn.
- * @param {Overview} overview
- * @returns {Set<number>} indices of the edges to draw
- */
-export function transitiveReduction({ nodes, edges }) {
-  /** @type {number[][]} */
-  const below = nodes.map(() => []);
-  for (const { from, to } of edges) below[from]?.push(to);
-  const reached = nodes.map((_, start) => {
-    const found = new Set(below[start]);
-    for (const at of found) for (const next of below[at]) found.add(next);
-    return found;
+export function layout(box, available, measures) {
+  const parts = connectedComponents(box.children.length, box.links);
+  /** @type {Cell[]} */
+  const cells = box.children.map((item) => ({ item, inner: null, left: 0, top: 0, width: 0, height: NODE_HEIGHT }));
+  const graphs = parts.filter((it) => it.length > 1).map((part) => part.map((at) => cells[at]));
+  const isolated = parts.filter((it) => it.length === 1).map(([at]) => cells[at]);
+  resize([isolated], available, measures);
+  const required = new Set(box.links.map(({ to }) => cells[to]));
+  const blocks = graphs.map((graph) => {
+    const layers = inLayers(graph);
+    resize(layers, available, measures);
+    return place(layers, available, required);
   });
-  const isImplied = (/** @type {{from: number, to: number}} */ { from, to }) =>
-    below[from].some((via) => via !== to && reached[via].has(to) && !reached[via].has(from));
-  return new Set(edges.flatMap((edge, at) => (isImplied(edge) ? [] : [at])));
+  blocks.push(...isolated.map((cell) => ({ width: cell.width, height: cell.height, rows: [[cell]] })));
+  let [left, top, width, height] = [0, 0, 0, 0];
+  for (const block of blocks) {
+    if (left > 0 && left + block.width > available) [left, top] = [0, height + PADDING];
+    for (const cell of block.rows.flat()) [cell.left, cell.top] = [cell.left + left, cell.top + top];
+    [width, height] = [Math.max(width, left + block.width), Math.max(height, top + block.height)];
+    left += block.width + GAP;
+  }
+  const rowsOf = new Map(blocks.flatMap(({ rows }) => rows.flat().map((cell) => [cell, rows])));
+  /** @type {Map<string, Cell[]>} */
+  const lanes = new Map();
+  const between = (/** @type {Edge} */ { from, to }) =>
+    route(cells[to], cells[from], rowsOf.get(cells[to]) ?? [], lanes);
+  return { width, height, cells, route: between };
+}
+
+/**
+ * Sets the size of each cell. Small open boxes become narrower if their layer is too wide.
+ * @param {Cell[][]} layers
+ * @param {number} available
+ * @param {Measures} measures
+ */
+function resize(layers, available, measures) {
+  for (const layer of layers) {
+    const open = layer.filter((it) => measures.isOpen(it.item));
+    const nodes = layer.filter((it) => !open.includes(it));
+    const wanted = Math.max(MIN_NODE_WIDTH, ...nodes.map((it) => measures.labelWidth(it.item)));
+    for (const cell of nodes) cell.width = Math.min(wanted, MAX_NODE_WIDTH, available);
+    for (const cell of open) fit(cell, available, measures);
+    if (rowWidth(open) <= available) continue;
+    const small = open.filter(
+      ({ item }) => item.children.length <= MAX_SMALL_BOX && !item.children.some(measures.isOpen),
+    );
+    const least = Math.max(MIN_BOX_WIDTH, ...small.map((it) => measures.labelWidth(it.item)));
+    const rows = Math.ceil(small.length / Math.max(1, Math.floor((available + GAP) / (least + GAP))));
+    const share = Math.floor((available + GAP) / Math.ceil(small.length / rows)) - GAP;
+    for (const cell of small) if (cell.width > share) fit(cell, share, measures);
+  }
+}
+
+/**
+ * Lays out an open box.
+ * @param {Cell} cell
+ * @param {number} available
+ * @param {Measures} measures
+ */
+function fit(cell, available, measures) {
+  cell.inner = layout(cell.item, available - 2 * PADDING, measures);
+  cell.width = Math.max(cell.inner.width + 2 * PADDING, Math.min(available, measures.labelWidth(cell.item)));
+  cell.height = cell.inner.height + HEADER + PADDING;
 }
 
 /**
  * Returns the graph's connected components, largest first.
  * @param {number} count
- * @param {{from: number, to: number}[]} edges
+ * @param {Edge[]} edges
  */
 function connectedComponents(count, edges) {
   const parent = Array.from({ length: count }, (_, at) => at);
@@ -107,103 +115,107 @@ function connectedComponents(count, edges) {
     return at;
   };
   for (const { from, to } of edges) parent[root(from)] = root(to);
-  /** @type {Map<number, number[]>} */
-  const parts = new Map();
-  for (let at = 0; at < count; at++) {
-    const key = root(at);
-    const part = parts.get(key);
-    if (part) part.push(at);
-    else parts.set(key, [at]);
-  }
-  return [...parts.values()].sort((a, b) => b.length - a.length);
+  return groupBy([...parent.keys()], root).sort((a, b) => b.length - a.length);
 }
 
-/**
- * @param {number[]} part
- * @param {{x: number, y: number}[]} nodes
- */
-function layers(part, nodes) {
-  /** @type {Map<number, number[]>} */
-  const layersByY = new Map();
-  for (const node of part) {
-    const y = Math.round(nodes[node].y * 100);
-    const layer = layersByY.get(y);
-    if (layer) layer.push(node);
-    else layersByY.set(y, [node]);
-  }
-  const layers = [...layersByY.entries()].sort(([a], [b]) => a - b).map(([, layer]) => layer);
-  const x = (/** @type {number} */ node) => nodes[node].x;
-  let step = Infinity;
-  for (const layer of layers) {
-    layer.sort((a, b) => x(a) - x(b));
-    for (let at = 1; at < layer.length; at++) step = Math.min(step, x(layer[at]) - x(layer[at - 1]));
-  }
-  const xs = part.map(x);
-  const first = Math.min(...xs);
-  const last = Math.max(...xs);
-  // Nodes with slightly different x coordinates may share a column.
-  step = Number.isFinite(step) ? Math.max(step, 0.5) : Math.max(1, last - first);
-  return {
-    layers,
-    columns: (last - first) / step + 1,
-    column: (/** @type {number} */ node) => (x(node) - first) / step,
-  };
+/** @param {Cell[]} cells */
+function inLayers(cells) {
+  const sorted = [...cells].sort(({ item: a }, { item: b }) => a.place.y - b.place.y || a.place.x - b.place.x);
+  return groupBy(sorted, (it) => Math.round(it.item.place.y * 100));
 }
 
-/**
- * Places nodes at the positions that the member computed.
- * @param {ReturnType<typeof layers>} part
- * @param {number} pitch
- */
-function unwrapped(part, pitch) {
-  const places = part.layers.flatMap((layer, row) =>
-    layer.map((node) => ({ node, x: part.column(node) * pitch, y: row * LAYER })),
-  );
-  return { places, width: part.columns * pitch, height: part.layers.length * LAYER };
-}
+const rowWidth = (/** @type {Cell[]} */ row) => row.reduce((sum, it) => sum + it.width + GAP, -GAP);
+const rowBottom = (/** @type {Cell[]} */ row) => Math.max(...row.map((it) => it.top + it.height));
 
 /**
- * Wraps each layer onto as many rows as needed. Alternate rows are offset by half a node to leave space for
- * edges.
- * @param {ReturnType<typeof layers>} part
- * @param {number} maxColumns
- * @param {number} pitch
+ * Places a connected component. The member's horizontal positions are scaled to the widest row.
+ * @param {Cell[][]} layers
+ * @param {number} available
+ * @param {Set<Cell>} required the cells that have dependents
  */
-function wrapped(part, maxColumns, pitch) {
-  const places = [];
-  let y = 0;
-  for (const layer of part.layers) {
-    const rows = inRows(layer, maxColumns);
-    const widest = Math.max(...rows.map((row) => row.length));
-    for (const [at, row] of rows.entries()) {
-      const isShifted = at % 2 === 1;
-      const free = widest - (isShifted ? 1 : 0) - row.length;
-      const left = (maxColumns - widest) / 2 + (isShifted ? 0.5 : 0) + Math.floor(free / 2);
-      places.push(...row.map((node, column) => ({ node, x: (left + column) * pitch, y: y + at * ROW })));
+function place(layers, available, required) {
+  const rows = layers.flatMap((layer) => {
+    if (rowWidth(layer) <= available) return [layer];
+    // Edges stay short if the cells with dependents are in the last rows.
+    return inRows([...layer].sort((a, b) => Number(required.has(a)) - Number(required.has(b))), available);
+  });
+  const isWrapped = rows.length > layers.length;
+  const rowGap = isWrapped ? WRAPPED_ROW_GAP : ROW_GAP;
+  const width = Math.max(...rows.map(rowWidth));
+  const xs = layers.flat().map((it) => it.item.place.x);
+  const [first, span] = [Math.min(...xs), Math.max(...xs) - Math.min(...xs)];
+  let top = 0;
+  for (const row of rows) {
+    // `slack` is the part of the row's spare width that lies to the left of the cell.
+    const spare = width - rowWidth(row);
+    let [used, slack] = [0, 0];
+    for (const cell of row) {
+      const wanted = ((cell.item.place.x - first) / span) * (width - cell.width) - used;
+      slack = isWrapped || span === 0 ? spare / 2 : Math.min(spare, Math.max(slack, wanted));
+      [cell.left, cell.top] = [Math.round(used + slack), top];
+      used += cell.width + GAP;
     }
-    y += (rows.length - 1) * ROW + LAYER;
+    top = rowBottom(row) + rowGap;
   }
-  return { places, width: maxColumns * pitch, height: y };
+  return { rows, width, height: top - rowGap };
 }
 
 /**
- * Splits a layer into rows of similar length. Alternate rows have one node fewer.
- * @param {number[]} layer
- * @param {number} maxColumns
+ * Splits a layer into as few rows as possible, of similar width.
+ * @param {Cell[]} layer
+ * @param {number} available
  */
-function inRows(layer, maxColumns) {
-  const capacity = (/** @type {number} */ rows, /** @type {number} */ widest) =>
-    rows * widest - Math.floor(rows / 2);
-  let count = 1;
-  while (capacity(count, maxColumns) < layer.length) count++;
-  let widest = maxColumns;
-  while (widest > 1 && capacity(count, widest - 1) >= layer.length) widest--;
-  /** @type {number[][]} */
-  const rows = [];
-  for (let from = 0; from < layer.length;) {
-    const size = Math.max(1, rows.length % 2 === 1 ? widest - 1 : widest);
-    rows.push(layer.slice(from, from + size));
-    from += size;
+function inRows(layer, available) {
+  const split = (/** @type {number} */ limit) => {
+    /** @type {Cell[][]} */
+    const rows = [];
+    for (const cell of layer) {
+      const last = rows.at(-1);
+      if (last && rowWidth([...last, cell]) <= limit) last.push(cell);
+      else rows.push([cell]);
+    }
+    return rows;
+  };
+  for (let rows = split(available); ; ) {
+    const narrower = split(Math.max(...rows.map(rowWidth)) - 1);
+    if (narrower.length > rows.length || rows.length === layer.length) return rows;
+    // A row of one cell cannot shrink.
+    if (Math.max(...narrower.map(rowWidth)) >= Math.max(...rows.map(rowWidth))) return rows;
+    rows = narrower;
   }
-  return rows;
+}
+
+/**
+ * Routes an edge through the gaps between cells. An edge that passed behind a cell would appear to end there.
+ * @param {Cell} one
+ * @param {Cell} other
+ * @param {Cell[][]} rows of the component that contains both cells
+ * @param {Map<string, Cell[]>} lanes for each gap, the cells whose edges pass through it. Only edges that
+ *   start at the same cell share a lane, unless the gap is full.
+ */
+function route(one, other, rows, lanes) {
+  // In a cycle of boxes or folded nodes, some dependency is not above its dependent.
+  const [above, below] = one.top <= other.top ? [one, other] : [other, one];
+  const end = below.left + below.width / 2;
+  let [x, y] = [above.left + above.width / 2, above.top + above.height];
+  let path = `M${x} ${y}`;
+  const curveTo = (/** @type {number} */ left, /** @type {number} */ top) =>
+    `C${x} ${(y + top) / 2} ${left} ${(y + top) / 2} ${left} ${top}`;
+  for (const row of rows.filter(([{ top }]) => top >= above.top && top < below.top)) {
+    if (!row.includes(above)) {
+      const hit = row.find(({ left, width }) => end > left - GAP / 2 && end < left + width + GAP / 2);
+      const sides = hit ? [hit.left - GAP / 2, hit.left + hit.width + GAP / 2] : [end];
+      const detour = (/** @type {number} */ at) => Math.abs(at - x) + Math.abs(at - end);
+      const [gap] = sides.sort((a, b) => detour(a) - detour(b));
+      const key = `${gap} ${row[0].top}`;
+      const users = [...new Set(lanes.get(key)).add(above)];
+      lanes.set(key, users);
+      const through = gap + LANES[users.indexOf(above) % LANES.length];
+      path += curveTo(through, row[0].top);
+      x = through;
+    }
+    y = rowBottom(row);
+    path += `V${y}`;
+  }
+  return path + curveTo(end, below.top);
 }

@@ -30,14 +30,16 @@ export function renderPlan(plan, refresh) {
  * Renders the plan of a review, which cannot be refreshed. The review itself has the totals.
  * @param {PreviewSummary} summary
  * @param {Plan["items"]} items
+ * @param {Element | null} [graph] goes between the warnings and the list of changes
  */
-export function renderStoredPlan(summary, items) {
+export function renderStoredPlan(summary, items, graph = null) {
   const atRisk = items.filter((it) => destruction(it));
   return [
     statefulWarning({ items, stateful: atRisk.filter((it) => it.stateful).length }),
     unknownGroups(summary.unknown_groups),
     summary.deferred.length > 0 &&
       el("p", { class: "callout" }, `These blocks need a second plan: ${summary.deferred.join(", ")}`),
+    graph,
     changes(items),
   ];
 }

@@ -4,11 +4,13 @@ import { call, errorMessage, mutate } from "./api.js";
 import { confirmDialog } from "./dialog.js";
 import { el, render } from "./dom.js";
 import { clock, name, prose, time } from "./format.js";
+import { planGraph } from "./graph_plan.js";
 import { renderPlanText } from "./lines.js";
 import { poll, retry } from "./live.js";
 import { errorView, notice } from "./notice.js";
 import { fetchReviews, isOpen, reviewState } from "./open_reviews.js";
 import { renderStoredPlan } from "./plan.js";
+import { planView } from "./recorded.js";
 import { navigate, toReview, toStack } from "./route.js";
 import { hasRole, userName } from "./session.js";
 
@@ -16,10 +18,13 @@ import { hasRole, userName } from "./session.js";
  * @typedef {import("./types.js").Review} Review
  * @typedef {{summary: import("./types.js").PreviewSummary, resources: import("./types.js").PreviewResource[],
  *   text: string, settings: string[], ephemeral_variables: string[]}} ReviewedPlan
- * @typedef {{review: Review, plan?: ReviewedPlan, cannot_approve: string}} ReviewDetails
+ * @typedef {import("./types.js").RecordedPlan} RecordedPlan
+ * @typedef {{review: Review, plan?: ReviewedPlan, recorded_plan?: RecordedPlan, cannot_approve: string}} ReviewDetails
  */
 
 const POLL_INTERVAL_MS = 3000;
+/** Number of digits that identify a commit. */
+const COMMIT_DIGITS = 10;
 /**
  * The phase whose colour each state uses.
  * @type {Record<string, string>}
@@ -35,6 +40,16 @@ const stateTag = (/** @type {Review} */ it) =>
 function changeSummary({ changes, destructive, deletes_stack }) {
   const risk = deletes_stack ? "deletes the stack" : "destructive";
   return el("span", {}, changes, " ", destructive && el("span", { class: "mark tag is-failed" }, risk));
+}
+
+/**
+ * Renders the commit and branch that the author's client reported.
+ * @param {Review} review
+ */
+function origin({ commit, branch }) {
+  if (!commit && !branch) return null;
+  const short = commit && el("code", { title: commit }, commit.slice(0, COMMIT_DIGITS));
+  return el("span", { class: "origin" }, short, commit && branch && " on ", branch && name(branch, "branch"));
 }
 
 /**
@@ -75,10 +90,11 @@ export function reviewsPage(signal) {
  * @param {Review[]} reviews
  */
 function table(title, reviews) {
-  const headers = ["Stack", "State", "Changes", "Planned by", "Requested"];
+  const headers = ["Stack", "State", "Changes", "Message", "Planned by", "Requested"];
   const row = (/** @type {Review} */ it) => {
     const link = el("a", { href: toReview(it) }, name(stackName(it)));
-    const cells = [link, stateTag(it), changeSummary(it), name(it.planned_by, "by"), time(it.created_ms)];
+    const message = el("span", { class: "message" }, it.message && name(it.message.split("\n")[0], "text"), origin(it));
+    const cells = [link, stateTag(it), changeSummary(it), message, name(it.planned_by, "by"), time(it.created_ms)];
     return el("tr", { "data-key": it.id }, ...cells.map((cell) => el("td", {}, cell)));
   };
   const head = el("thead", {}, el("tr", {}, ...headers.map((it) => el("th", { scope: "col" }, it))));
@@ -107,11 +123,12 @@ export function reviewPage({ namespace, id }, signal) {
   async function load() {
     /** @type {ReviewDetails} */
     const details = await call("Reviews/Show", { namespace, id }, signal);
-    const { review, plan } = details;
+    const { review, plan, recorded_plan } = details;
     if (review.state === shownState) return;
     shownState = review.state;
     content.replaceChildren(el("section", { class: "panel" }, facts(details), ...actions(details, reload)));
-    if (plan) content.append(planPanel(plan));
+    if (plan) content.append(planPanel(review, plan, signal));
+    if (recorded_plan) content.append(recordedPanel(review, recorded_plan, signal));
     if (plan && hasRole("operator", namespace)) content.append(sourcesPanel(review, signal));
   }
 
@@ -135,6 +152,8 @@ function facts({ review, plan }) {
     Stack: exists ? el("a", { href: toStack({ namespace, name: stack }) }, label) : label,
     State: stateTag(review),
     Changes: changeSummary(review),
+    Message: review.message && name(review.message, "text"),
+    Commit: origin(review),
     "Planned by": text(review.planned_by),
     "Approved by": text(review.approved_by),
     "Rejected by": text(review.rejected_by),
@@ -145,15 +164,21 @@ function facts({ review, plan }) {
   return el("dl", { class: "facts" }, ...rows.flatMap(([label, it]) => [el("dt", {}, label), el("dd", {}, it)]));
 }
 
-/** @param {ReviewedPlan} plan */
-function planPanel({ summary, resources, text, settings }) {
+/**
+ * @param {Review} review
+ * @param {ReviewedPlan} plan
+ * @param {AbortSignal} signal
+ */
+function planPanel(review, { summary, resources, text, settings }, signal) {
+  const stack = { namespace: review.namespace, name: review.stack };
+  const graph = planGraph(stack, summary.base_revision, resources, signal);
   return el(
     "section",
     { class: "panel plan" },
     el("h2", {}, "Plan"),
     ...summary.warnings.map((it) => el("p", { class: "problem" }, "Warning: ", prose(it.message))),
     ...settings.map((it) => el("p", {}, "Setting ", el("code", {}, it))),
-    ...renderStoredPlan(summary, resources),
+    ...renderStoredPlan(summary, resources, graph),
     // Only the text shows new objects' values, outputs, moves and checks.
     text !== "" &&
       el(
@@ -163,6 +188,18 @@ function planPanel({ summary, resources, text, settings }) {
         renderPlanText(text),
       ),
   );
+}
+
+/**
+ * Renders what a closed review keeps of its plan.
+ * @param {Review} review
+ * @param {RecordedPlan} plan
+ * @param {AbortSignal} signal
+ */
+function recordedPanel({ namespace, stack }, plan, signal) {
+  // The graph of a partial plan would have wrong counts.
+  const graph = plan.omitted === 0 && planGraph({ namespace, name: stack }, 0, plan.resources, signal);
+  return el("section", { class: "panel plan" }, el("h2", {}, "Plan"), graph, planView(plan));
 }
 
 /**

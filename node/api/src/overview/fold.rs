@@ -2,7 +2,7 @@
 //! resources with the same type and template path share a node. Performs no I/O.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet},
     ops::Range,
 };
 
@@ -57,7 +57,7 @@ pub(super) struct Node {
     /// Resource type, or empty if the node contains several types.
     pub(super) type_name: Text,
     pub(super) folded: bool,
-    resources: u64,
+    pub(super) resources: u64,
 }
 
 /// Nodes and their dependency edges. Edges refer to nodes by index.
@@ -129,13 +129,14 @@ impl GraphBuilder {
         }
     }
 
-    /// Finishes the graph. If there are too many nodes, merges the nodes of each type, and then the
-    /// smallest remaining nodes.
+    /// Finishes the graph. If there are too many nodes, merges them by the first of `MERGE_KEYS`
+    /// that leaves few enough, and then merges the smallest remaining nodes.
     pub(super) fn finish(self) -> Graph {
         let mut graph = self.graph;
         graph.members.sort_unstable_by_key(|(id, _)| *id);
         if graph.nodes.len() > MAX_NODES {
-            graph.merge(|node| node.type_name.to_string());
+            let key = MERGE_KEYS.into_iter().find(|key| graph.fits(*key));
+            graph.merge(key.unwrap_or(by_type));
         }
         if graph.nodes.len() > MAX_NODES {
             let mut sizes: Vec<u64> = graph.nodes.iter().map(|it| it.resources).collect();
@@ -143,9 +144,9 @@ impl GraphBuilder {
             let threshold = sizes.get(MAX_NODES - 1).copied().unwrap_or_default();
             graph.merge(|node| {
                 if node.resources > threshold {
-                    node.type_name.to_string()
+                    by_type(node)
                 } else {
-                    String::new()
+                    MergeKey::default()
                 }
             });
         }
@@ -153,10 +154,53 @@ impl GraphBuilder {
     }
 }
 
+/// The name of a merged node, and the type of its resources if they must have the same type.
+type MergeKey = (String, Option<Text>);
+
+/// The ways to merge nodes, starting with the one that keeps the most detail.
+const MERGE_KEYS: [fn(&Node) -> MergeKey; 3] = [by_module_and_type, by_module, by_type];
+
+/// Merges the instances of a module: `module.app["eu"]` becomes `module.app[*]`.
+fn by_module_and_type(node: &Node) -> MergeKey {
+    let any_key = |part: &str| without_key(part).map_or(part.to_owned(), |it| format!("{it}[*]"));
+    let parts = Vec::from_iter(node.name.split('/').map(any_key));
+    (parts.join("/"), Some(node.type_name.clone()))
+}
+
+/// Also merges the types of each module. The root keeps its types, because a node with neither a
+/// name nor a type would stand for the whole stack.
+fn by_module(node: &Node) -> MergeKey {
+    let (name, type_name) = by_module_and_type(node);
+    (name, type_name.filter(|_| node.name.is_empty()))
+}
+
+fn by_type(node: &Node) -> MergeKey {
+    (String::new(), Some(node.type_name.clone()))
+}
+
+/// Removes the instance key from a segment of a name, such as `module.app["eu"]`. Returns `None` if
+/// the segment has no key.
+pub(super) fn without_key(part: &str) -> Option<&str> {
+    let (block, _) = part.strip_suffix(']')?.split_once('[')?;
+    Some(block).filter(|block| !block.is_empty())
+}
+
+/// Returns whether the resource `name` is at `place`, which is the name of a folded node.
+pub(crate) fn is_in_place(name: &str, place: &str) -> bool {
+    let mut parts = template_path(name);
+    let matches = |wanted: &str| {
+        parts.next().is_some_and(|part| {
+            let block = wanted.strip_suffix("[*]");
+            part == wanted || (block.is_some() && block == without_key(part))
+        })
+    };
+    place.split('/').all(matches) && parts.next().is_none()
+}
+
 /// Iterates over the segments of the resource name `name`, except the last. Numeric segments become
 /// `*`, so that all members of a resource group share a path. For example, `web/3/server` yields
 /// `["web", "*"]`.
-pub(crate) fn template_path(name: &str) -> impl Iterator<Item = &str> {
+fn template_path(name: &str) -> impl Iterator<Item = &str> {
     let is_number = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
     let mut parts = name.split('/');
     parts.next_back();
@@ -174,17 +218,29 @@ impl Graph {
         u32::try_from(self.nodes.len() - 1).unwrap_or(u32::MAX)
     }
 
+    /// Returns whether merging by `merge_key` would leave at most `MAX_NODES` nodes.
+    fn fits(&self, merge_key: fn(&Node) -> MergeKey) -> bool {
+        let mut keys = BTreeSet::new();
+        self.nodes.iter().all(|node| {
+            keys.insert(merge_key(node));
+            keys.len() <= MAX_NODES
+        })
+    }
+
     /// Merges the nodes that have the same key.
-    fn merge(&mut self, merge_key: impl Fn(&Node) -> String) {
-        let mut by_key: HashMap<String, u32> = HashMap::new();
+    fn merge(&mut self, merge_key: impl Fn(&Node) -> MergeKey) {
+        let mut by_key: BTreeMap<MergeKey, u32> = BTreeMap::new();
         let mut new_indexes = Vec::with_capacity(self.nodes.len());
         for node in std::mem::take(&mut self.nodes) {
             let index = *by_key
                 .entry(merge_key(&node))
-                .or_insert_with_key(|key| self.add("", &key.as_str().into(), true));
+                .or_insert_with_key(|(name, _)| self.add(name, &node.type_name, true));
             new_indexes.push(index);
             if let Some(into) = self.nodes.get_mut(index as usize) {
                 into.resources += node.resources;
+                if into.type_name != node.type_name {
+                    into.type_name = "".into();
+                }
             }
         }
         for (_, index) in &mut self.members {
@@ -269,6 +325,32 @@ mod tests {
             .collect();
         assert_eq!(nodes, [("web/*", "Port", 500), ("web/*", "Server", 500)]);
         assert_eq!(graph.edges, [(1, 0)].into());
+    }
+
+    #[test]
+    fn many_instances_of_a_module_share_its_nodes() {
+        let instance = |it| ["a", "b"].map(|of| (format!("module.m[{it}]/{of}.x"), of.to_owned()));
+        let graph = build_graph(&(0..100).flat_map(instance).collect::<Vec<_>>());
+        let nodes = Vec::from_iter(graph.nodes.iter().map(|it| (&*it.name, &*it.type_name)));
+        assert_eq!(nodes, [("module.m[*]", "a"), ("module.m[*]", "b")]);
+        assert!(is_in_place("module.m[7]/a.x", "module.m[*]"));
+        assert!(is_in_place("module.m[7]/a.x", "module.m[7]"));
+        for other in [
+            "module.m/a.x",
+            "module.n[7]/a.x",
+            "module.m[7]/module.n/a.x",
+        ] {
+            assert!(!is_in_place(other, "module.m[*]"), "{other}");
+        }
+    }
+
+    #[test]
+    fn many_modules_merge_their_types_but_stay_apart() {
+        let module = |it| ["a", "b"].map(|of| (format!("module.m{it}/{of}.x"), of.to_owned()));
+        let graph = build_graph(&(0..100).flat_map(module).collect::<Vec<_>>());
+        assert_eq!(graph.nodes.len(), 100);
+        let first = &graph.nodes[0];
+        assert_eq!((&*first.name, &*first.type_name), ("module.m0", ""));
     }
 
     #[test]

@@ -12,12 +12,14 @@ use anneal_statemachine::{
     StateMachine,
     digest::Digest,
     id::{ResourceId, Revision, StackId, Text},
-    view::Phase,
+    view::{Phase, SyncStatus},
 };
 use anneal_store::replica::Replica;
 
 use super::{
-    IDLE_RATIO, counts_to_proto,
+    IDLE_RATIO,
+    boxes::NestedPositions,
+    counts_to_proto,
     fold::{Graph, GraphBuilder},
     phases::PhaseCounter,
     position,
@@ -32,7 +34,9 @@ const READ_BATCH_SIZE: usize = 50_000;
 pub(super) struct StackLayout {
     stack: StackId,
     graph: Graph,
+    /// The positions in a drawing without boxes.
     positions: Vec<(f64, f64)>,
+    nested: NestedPositions,
     version: LayoutVersion,
     /// Last applied log index when the computation started.
     pub(super) index: u64,
@@ -80,6 +84,7 @@ impl StackLayout {
         let edges: Vec<_> = graph.edges.iter().copied().collect();
         Some(Self {
             positions: position::compute_positions(graph.nodes.len(), &edges),
+            nested: NestedPositions::compute(&graph.nodes, &edges),
             stack,
             graph,
             version,
@@ -103,44 +108,67 @@ impl StackLayout {
     /// Renders the overview with the current resource phases.
     pub(super) fn render(&self, replica: &Replica) -> v1::Overview {
         let mut phases = PhaseCounter::new(self.graph.nodes.len());
-        let mut drifted = vec![0; self.graph.nodes.len()];
+        let mut nodes = self.nodes_without_counts();
         for members in self.graph.members.chunks(READ_BATCH_SIZE) {
             replica.read(|state| {
                 // Skip the per-resource drift lookup if the stack has no drifted resources, because
                 // that lookup doubles the rendering time.
-                let has_drift = state.stack(self.stack).is_some_and(|it| it.drifted > 0);
-                for (id, node) in members {
+                let stack = state.stack(self.stack);
+                let has_drift = stack.as_ref().is_some_and(|it| it.drifted > 0);
+                let has_missing = stack.is_some_and(|it| it.missing.total > 0);
+                for (id, at) in members {
                     if let Some(resource) = state.resource_brief(*id)
                         && let Some(phase) = resource.phase
                     {
-                        phases.count(*node, resource.name, state.displayed_phase(*id, phase));
+                        phases.count(*at, resource.name, state.displayed_phase(*id, phase));
+                        let node = &mut nodes[*at as usize];
                         if has_drift && phase == Phase::Settled && resource.has_drifted() {
-                            drifted[*node as usize] += 1;
+                            node.drifted += 1;
+                        }
+                        if has_missing && state.resource_sync(*id) == Some(SyncStatus::Missing) {
+                            node.missing += 1;
+                        }
+                        if node.folded && self.graph.nodes[*at as usize].resources == 1 {
+                            node.resource = resource.name.to_string();
                         }
                     }
                 }
             });
         }
-        let nodes = self.graph.nodes.iter().zip(&self.positions);
-        let nodes = nodes.zip(phases.per_node.iter().zip(drifted));
-        let nodes = nodes.map(|((node, (x, y)), (counted, drifted))| v1::OverviewNode {
-            name: node.name.clone(),
-            r#type: node.type_name.to_string(),
-            folded: node.folded,
-            counts: Some(counts_to_proto(counted)),
-            x: *x,
-            y: *y,
-            drifted,
-        });
+        for (node, counts) in nodes.iter_mut().zip(&phases.per_node) {
+            node.counts = Some(counts_to_proto(counts));
+        }
         let edges = self.graph.edges.iter();
+        let boxes = self.nested.boxes.clone().into_iter();
         v1::Overview {
             revision: self.version.revision.0,
-            nodes: nodes.collect(),
+            nodes,
             edges: edges
                 .map(|&(from, to)| v1::OverviewEdge { from, to })
                 .collect(),
             notable: phases.notable(),
+            boxes: boxes
+                .map(|(path, (x, y))| v1::OverviewBox { path, x, y })
+                .collect(),
         }
+    }
+
+    fn nodes_without_counts(&self) -> Vec<v1::OverviewNode> {
+        let positions = self.positions.iter().zip(&self.nested.nodes);
+        let nodes = self.graph.nodes.iter().zip(positions);
+        let nodes = nodes.map(
+            |(node, (&(x, y), &(x_in_box, y_in_box)))| v1::OverviewNode {
+                name: node.name.clone(),
+                r#type: node.type_name.to_string(),
+                folded: node.folded,
+                x,
+                y,
+                x_in_box,
+                y_in_box,
+                ..Default::default()
+            },
+        );
+        nodes.collect()
     }
 }
 

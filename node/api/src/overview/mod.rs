@@ -2,10 +2,12 @@
 //! resources are folded into a single node. Overviews are cached, and re-rendered at a limited rate
 //! when the stack changes.
 //!
-//! `fold.rs` groups resources into nodes, and `position.rs` assigns coordinates. `layout.rs` holds
-//! the result of both, and `phases.rs` adds the resource phases. `prefetch.rs` computes the layouts
-//! of large stacks in the background. This module does not depend on gRPC.
+//! `fold.rs` groups resources into nodes, `boxes.rs` nests the nodes, and `position.rs` assigns
+//! coordinates. `layout.rs` holds the result, and `phases.rs` adds the resource phases.
+//! `prefetch.rs` computes the layouts of large stacks in the background. This module does not
+//! depend on gRPC.
 
+mod boxes;
 mod fold;
 #[doc(hidden)]
 pub mod inspect;
@@ -25,7 +27,7 @@ use anneal_statemachine::{id::StackId, view::PhaseCounts};
 use anneal_store::replica::Replica;
 use tokio::task::{JoinError, spawn_blocking};
 
-pub(crate) use self::fold::template_path;
+pub(crate) use self::fold::is_in_place;
 use self::layout::StackLayout;
 
 /// Minimum time between two renderings of the same stack, regardless of the number of viewers.

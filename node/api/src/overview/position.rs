@@ -112,6 +112,19 @@ mod tests {
         assert!(places.iter().all(|(x, y)| *x >= 0.0 && *y >= 0.0));
     }
 
+    /// Boxes can depend on each other in any way, even if their resources form no cycle.
+    #[test]
+    fn every_cycle_of_four_nodes_has_a_layout() {
+        let pairs = (0..4).flat_map(|from| (0..4).map(move |to| (from, to)));
+        let pairs: Vec<(u32, u32)> = pairs.filter(|(from, to)| from != to).collect();
+        for chosen in 0..1_u32 << pairs.len() {
+            let edges = pairs.iter().enumerate();
+            let edges = edges.filter(|(at, _)| chosen & (1 << at) != 0);
+            let edges = Vec::from_iter(edges.map(|(_, edge)| *edge));
+            assert_eq!(compute_positions(4, &edges).len(), 4, "{edges:?}");
+        }
+    }
+
     #[test]
     fn implied_edges_are_removed() {
         let all: Vec<(u32, u32)> = (0..120)

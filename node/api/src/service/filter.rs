@@ -8,7 +8,7 @@ use anneal_statemachine::{
 };
 use tonic::Status;
 
-use crate::overview::template_path;
+use crate::overview::is_in_place;
 
 pub(super) struct ResourceFilter<'r> {
     types: &'r [String],
@@ -56,7 +56,7 @@ impl<'r> ResourceFilter<'r> {
         (self.phases.is_empty() || resource.phase.is_some_and(has_phase))
             && (!self.drifted || resource.has_drifted())
             && (part.is_empty() || name_contains(name, part))
-            && (self.place.is_empty() || template_path(name).eq(self.place.split('/')))
+            && (self.place.is_empty() || is_in_place(name, self.place))
             && (self.types.is_empty() || resource.type_name().is_some_and(|it| is_wanted(it)))
     }
 }

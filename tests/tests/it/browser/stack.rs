@@ -222,7 +222,8 @@ async fn configuration_is_searched_by_address_and_shows_its_source_by_module() {
     browser
         .wait_for_texts(".revisions strong", &["2", "1"])
         .await;
-    browser.wait_for_texts("main button", &supported).await;
+    let buttons = [&supported[..], &["Show plan"; 2]].concat();
+    browser.wait_for_texts("main button", &buttons).await;
 
     browser.press("Resources").await;
     browser.wait_for_text("2 resources found").await;
