@@ -91,7 +91,11 @@ fn replacement_names_its_cause_and_fits_a_terminal() {
     let mut lines = screen
         .lines()
         .skip_while(|line| !line.starts_with("Changes to "));
-    assert!(lines.all(|line| line.chars().count() <= 80), "{screen}");
+    // A value is never cut, so only the line of the long path may be wider than the terminal.
+    let folder = "d".repeat(70);
+    assert_contains(&screen, &[&folder, &"g".repeat(70)]);
+    let fits = |line: &str| line.chars().count() <= 80 || line.ends_with(&folder);
+    assert!(lines.all(fits), "{screen}");
 }
 
 #[test]
