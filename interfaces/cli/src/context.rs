@@ -437,7 +437,7 @@ impl CliContext {
     fn client_builder(&self, endpoints: &str) -> Outcome<ClientBuilder> {
         let builder = Client::builder(endpoints).map_err(usage_error)?;
         let builder = builder.call_deadline(self.request_timeout).by(author());
-        let builder = builder.note(self.note.get());
+        let builder = builder.note(self.note.get().unwrap_or_default());
         // If the command runs in a traced CI pipeline, propagate the pipeline's trace context.
         Ok(match std::env::var("TRACEPARENT") {
             Ok(trace) => builder.trace(&trace),

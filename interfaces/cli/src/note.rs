@@ -24,8 +24,9 @@ pub(crate) struct MessageArg {
 pub(crate) struct Note(Mutex<v1::ChangeNote>);
 
 impl Note {
-    pub(crate) fn get(&self) -> v1::ChangeNote {
-        self.lock().clone()
+    /// Returns `None` if the note is empty.
+    pub(crate) fn get(&self) -> Option<v1::ChangeNote> {
+        Some(self.lock().clone()).filter(|note| *note != v1::ChangeNote::default())
     }
 
     pub(crate) fn set_message(&self, argument: &MessageArg) {

@@ -151,7 +151,7 @@ function renderSummary(details, isChecked) {
     el(
       "p",
       { class: "line" },
-      isDrifted ? badge("drifted") : badge(details.phase, phaseLabel),
+      isDrifted ? badge(details.sync || "drifted") : badge(details.phase, phaseLabel),
       el(
         "span",
         { class: "hint" },

@@ -147,7 +147,7 @@ async fn save_and_print(
     if let Some((_, path)) = out {
         let cluster_id = cluster_id(session).await?;
         let mut saved = SavedPlan::of_template(cluster_id, &plan, request);
-        saved.header.note = Some(ctx.note.get());
+        saved.header.note = ctx.note.get();
         file::write(path, &saved)?;
     }
     let printed = request.print(ctx, plan).and_then(|()| match out {
