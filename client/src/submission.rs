@@ -107,6 +107,9 @@ pub struct PlanOptions {
     /// Whether the plan is applied without a pause for review. The apply may then reuse what the
     /// plan has read from the objects.
     pub is_auto_approved: bool,
+    /// Whether the plan is for readers who may not see secrets, and so also masks short secrets
+    /// inside public values.
+    pub is_for_viewers: bool,
 }
 
 impl From<SubmitOptions> for PlanOptions {
@@ -225,7 +228,7 @@ impl Submission {
             nested_update: None,
             restores: plan.restores,
             template_link: plan.template_link.clone(),
-            is_for_viewers: false,
+            is_for_viewers: plan.is_for_viewers,
             note: None,
             is_auto_approved: plan.is_auto_approved,
             reports_progress: false,

@@ -83,7 +83,7 @@ impl CliContext {
             common,
             original_directory: None,
             compatible: None,
-            note: Default::default(),
+            note: crate::note::Note::from_environment(),
             request_timeout: limit,
             template_limits: templates,
         }

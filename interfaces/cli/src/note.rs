@@ -6,6 +6,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use anneal_client::v1;
 use clap::Args;
 
+const MESSAGE_VARIABLE: &str = "ANNEAL_MESSAGE";
+
 /// The `--message` flag.
 #[derive(Debug, Default, Args)]
 pub(crate) struct MessageArg {
@@ -13,17 +15,26 @@ pub(crate) struct MessageArg {
     #[arg(
         long,
         value_name = "TEXT",
-        env = "ANNEAL_MESSAGE",
+        env = MESSAGE_VARIABLE,
         hide_env_values = true
     )]
     message: Option<String>,
 }
 
 /// The note of this command's change. Complete it before opening the session that sends the change.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Note(Mutex<v1::ChangeNote>);
 
 impl Note {
+    /// Starts with the message in the environment, which also serves commands without the flag.
+    pub(crate) fn from_environment() -> Self {
+        let message = std::env::var(MESSAGE_VARIABLE).unwrap_or_default();
+        Self(Mutex::new(v1::ChangeNote {
+            message: message.trim().to_owned(),
+            ..Default::default()
+        }))
+    }
+
     /// Returns `None` if the note is empty.
     pub(crate) fn get(&self) -> Option<v1::ChangeNote> {
         Some(self.lock().clone()).filter(|note| *note != v1::ChangeNote::default())

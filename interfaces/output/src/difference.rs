@@ -24,6 +24,13 @@ pub(super) fn of_change(change: &v1::PropertyChange) -> Vec<String> {
     let mut lines = Vec::new();
     if before != after {
         compare(&mut lines, &name, before.as_ref(), after.as_ref());
+        lines.extend(change.hidden_change_paths.iter().map(|pointer| {
+            let path = pointer
+                .replace('/', ".")
+                .replace("~1", "/")
+                .replace("~0", "~");
+            format!("{name}{}: a hidden value differs", one_line(&path))
+        }));
     } else if change.hidden || change.after.contains(MASK) {
         lines.push(format!("{name}: a hidden value differs"));
     } else {

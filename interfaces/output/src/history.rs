@@ -24,6 +24,7 @@ pub fn row(revision: &v1::Revision) -> Vec<String> {
         (true, true) => "current, settled",
         (true, false) => "current",
         (false, true) => "last settled",
+        (false, false) if revision.is_unfinished => "unfinished",
         (false, false) => "",
     };
     let note = revision.note.clone().unwrap_or_default();
@@ -52,6 +53,9 @@ pub fn render(revision: &v1::Revision) -> String {
     }
     for line in note.message.lines() {
         out += &format!("  | {}\n", text::one_line(line));
+    }
+    if revision.is_unfinished {
+        out += "  This revision has not finished, so the changes below may not have been made.\n";
     }
     let absent =
         || "  This revision was submitted without a plan, or by an earlier release.\n".into();
@@ -115,6 +119,8 @@ pub struct Revision {
     rollback_to: Option<u64>,
     current: bool,
     settled: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    unfinished: bool,
     #[serde(skip_serializing_if = "String::is_empty")]
     message: String,
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -130,6 +136,7 @@ impl From<v1::Revision> for Revision {
         let is_rollback = revision.change == "rollback";
         let note = revision.note.unwrap_or_default();
         Self {
+            unfinished: revision.is_unfinished,
             message: note.message,
             commit: note.commit,
             branch: note.branch,

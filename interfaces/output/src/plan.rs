@@ -116,7 +116,11 @@ pub fn heading(resource: &v1::PreviewResource) -> String {
     let name = text::one_line(&resource.name);
     let kind = text::one_line(&resource.r#type);
     let drift = if resource.drifted { ", drifted" } else { "" };
-    format!("  {} {action:<7}  {name}  ({kind}{drift})", effect.sign())
+    let line = format!("  {} {action:<7}  {name}", effect.sign());
+    if kind.is_empty() {
+        return line;
+    }
+    format!("{line}  ({kind}{drift})")
 }
 
 /// Formats the reasons for a resource's action and the property values, as indented lines.

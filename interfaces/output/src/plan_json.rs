@@ -120,6 +120,8 @@ struct PropertyChange {
     hidden: bool,
     unknown_paths: Vec<String>,
     forces_replacement: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    hidden_change_paths: Vec<String>,
 }
 
 impl From<v1::PropertyChange> for PropertyChange {
@@ -132,6 +134,7 @@ impl From<v1::PropertyChange> for PropertyChange {
             hidden: change.hidden,
             unknown_paths: change.unknown_paths,
             forces_replacement: change.forces_replacement,
+            hidden_change_paths: change.hidden_change_paths,
         }
     }
 }

@@ -175,5 +175,6 @@ function changedValue(change) {
       ? tag(`${change.unknown ? "may force" : "forces"} replacement`, "failed")
       : []),
     change.hidden ? el("span", { class: "hint" }, " contains sensitive values") : null,
+    ...(change.hidden_change_paths ?? []).flatMap((path) => tag(`hidden value at ${path} differs`, "on_hold")),
   );
 }

@@ -64,6 +64,7 @@ export function resourceChanges(stack, resource, signal) {
         ...(it.by ? [" by ", name(it.by, "by")] : []),
       ),
       noteView(it),
+      it.is_unfinished ? el("p", { class: "hint" }, "Not finished, so this change may not have been made.") : null,
       it.plan ? planView(it.plan) : null,
     );
   const none = el("p", { class: "hint" }, "No retained revision changed this resource.");

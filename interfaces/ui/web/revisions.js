@@ -76,6 +76,7 @@ export function revisionsView({ ref, stack, signal }) {
           entry.plan?.changes ? `: ${entry.plan.changes}` : null,
         ),
         entry.current ? el("span", { class: "mark" }, "current") : null,
+        entry.is_unfinished && !entry.current ? el("span", { class: "mark" }, "unfinished") : null,
         entry.settled ? el("span", { class: "mark" }, "last settled") : null,
         entry.plan ? el("button", { type: "button", click: showPlan }, "Show plan") : null,
         isOld && stack()?.operations.includes("export_template")

@@ -83,9 +83,9 @@
  */
 
 /** @typedef {{index: number, sequence: number, time_ms: number, namespace: string, stack: string, resource: string, kind: string, text: string, code: string, arguments: Record<string, string>, revision: number}} StackEvent */
-/** @typedef {{revision: number, time_ms: number, by: string, change: string, rollback_to: number, current: boolean, settled: boolean, note?: {message: string, commit: string, branch: string}, plan?: RecordedPlan}} Revision */
+/** @typedef {{revision: number, time_ms: number, by: string, change: string, rollback_to: number, current: boolean, settled: boolean, is_unfinished: boolean, note?: {message: string, commit: string, branch: string}, plan?: RecordedPlan}} Revision */
 /** @typedef {{changes: string, resources: PreviewResource[], omitted: number}} RecordedPlan */
-/** @typedef {{property: string, before: string, after: string, unknown: boolean, hidden: boolean, unknown_paths?: string[], forces_replacement?: boolean}} PropertyChange */
+/** @typedef {{property: string, before: string, after: string, unknown: boolean, hidden: boolean, unknown_paths?: string[], hidden_change_paths?: string[], forces_replacement?: boolean}} PropertyChange */
 /** @typedef {{name: string, type: string, action: string, properties: string[], because: string, depends_on_unknown: boolean, changes: PropertyChange[], may_be_replaced: boolean, may_be_deleted: boolean, stateful: boolean, drifted: boolean, delete_replaced: number}} PreviewResource */
 /** @typedef {{plan_id: string, base_revision: number, create: number, update: number, replace: number, delete: number, take_back: number, import: number, unchanged: number, warnings: Problem[], may_replace: number, may_delete: number, drifted: number, refreshed: boolean, observed_ms: number, unknown_groups: string[], has_changes: boolean, changes: string, deferred: string[]}} PreviewSummary */
 /** @typedef {{id: string, namespace: string, stack: string, state: string, planned_by: string, approved_by: string, rejected_by: string, comment: string, created_ms: number, expires_ms: number, destructive: boolean, deletes_stack: boolean, changes: string, message: string, commit: string, branch: string}} Review */

@@ -8,6 +8,9 @@ use anneal_plan::{MASK, MAX_VALUES_BYTES, history};
 use anneal_planner::configuration::{InstanceAction, PlannedInstance};
 use anneal_proto::v1;
 
+/// Maximum number of new objects whose values a revision keeps. More would rarely fit.
+const MAX_DESCRIBED_CREATIONS: usize = 500;
+
 /// Returns an entry for each of `instances`, and for each resource that has a deposed object.
 pub(crate) fn list(plan: &Plan, instances: &[PlannedInstance]) -> Vec<v1::PreviewResource> {
     let changes = plan.resources.iter();
@@ -50,7 +53,48 @@ pub(crate) fn record(
     instances: &[PlannedInstance],
     secrets: &[String],
 ) -> v1::RecordedPlan {
-    history::record(&list(plan, instances), secrets, history::REVISION_BYTES)
+    let mut resources = list(plan, instances);
+    let creations = plan
+        .resources
+        .iter()
+        .filter(|it| it.action == Action::Create);
+    let moves = plan
+        .resources
+        .iter()
+        .filter(|it| it.previous_address.is_some());
+    let changes = creations.take(MAX_DESCRIBED_CREATIONS).chain(moves);
+    let changes = BTreeMap::from_iter(changes.map(|it| (it.address.to_resource_name(), it)));
+    for resource in &mut resources {
+        let Some(change) = changes.get(&resource.name) else {
+            continue;
+        };
+        if change.action == Action::Create {
+            resource.changes = initial_values(&change.after);
+        }
+        if let Some(previous) = &change.previous_address {
+            let reasons = [format!("moved from {previous}"), resource.because.clone()];
+            resource.because = reasons.join("; ").trim_end_matches("; ").to_owned();
+            if resource.action == "unchanged" {
+                "move".clone_into(&mut resource.action);
+            }
+        }
+    }
+    history::record(&resources, secrets, history::REVISION_BYTES)
+}
+
+/// Returns the attributes of a new `object` that are set and known.
+fn initial_values(object: &Value) -> Vec<v1::PropertyChange> {
+    let is_set = |value: &Value| !value.is_null() && !value.is_unknown();
+    let entries = object.entries().iter().filter(|(_, value)| is_set(value));
+    let changes = entries.map(|(name, value)| v1::PropertyChange {
+        property: name.to_string(),
+        ..property_change(
+            &Value::null(value.ty().clone()),
+            value,
+            object.marks().sensitive,
+        )
+    });
+    changes.collect()
 }
 
 fn entry(planned: &PlannedInstance) -> v1::PreviewResource {
@@ -116,14 +160,19 @@ fn property_change(before: &Value, after: &Value, is_secret: bool) -> v1::Proper
     };
     let mut unknown_paths = Vec::new();
     find_unknown(&new, "", &mut unknown_paths);
-    v1::PropertyChange {
+    let mut change = v1::PropertyChange {
         before: text(&old),
         after: text(&new),
         unknown: !after.is_wholly_known(),
         hidden: is_secret || is_sensitive(before) || is_sensitive(after),
         unknown_paths,
         ..Default::default()
+    };
+    if change.hidden {
+        let real = |value| serde_json::from_str(&text(value)).unwrap_or_default();
+        anneal_plan::add_hidden_changes(&mut change, &real(before), &real(after));
     }
+    change
 }
 
 fn is_sensitive(value: &Value) -> bool {

@@ -63,15 +63,22 @@ fn outline(resource: &v1::PreviewResource) -> v1::PreviewResource {
     }
 }
 
-fn masked(change: &v1::PropertyChange, secrets: &SecretSet) -> v1::PropertyChange {
-    let mut change = change.clone();
-    for json in [&mut change.before, &mut change.after] {
-        if secrets.occurs_in(json) {
-            let masked = serde_json::from_str(json).map(|value| mask(value, secrets).to_string());
-            *json = masked.unwrap_or_else(|_| secrets.mask(json));
-            change.hidden = true;
-        }
+fn masked(original: &v1::PropertyChange, secrets: &SecretSet) -> v1::PropertyChange {
+    let mut change = original.clone();
+    if !(secrets.occurs_in(&change.before) || secrets.occurs_in(&change.after)) {
+        return change;
     }
+    for json in [&mut change.before, &mut change.after] {
+        let masked = serde_json::from_str(json).map(|value| mask(value, secrets).to_string());
+        *json = masked.unwrap_or_else(|_| secrets.mask(json));
+    }
+    change.hidden = true;
+    let parse = |json| serde_json::from_str(json).unwrap_or_default();
+    crate::add_hidden_changes(
+        &mut change,
+        &parse(&original.before),
+        &parse(&original.after),
+    );
     change
 }
 

@@ -3,6 +3,7 @@
 //! A [`Plan`] is what a client sees, and a [`Record`] is what an apply is checked against. This
 //! crate knows neither language, and performs no I/O.
 
+mod hidden;
 pub mod history;
 mod record;
 
@@ -10,6 +11,7 @@ pub use anneal_mask::MASK;
 use anneal_message::Totals;
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 
+pub use self::hidden::add_hidden_changes;
 pub use self::record::{Base, Record, RecordedChange, Reviewed, Stale, id_of};
 
 /// Maximum total size of the values in one plan, in bytes. A large stack would not fit in a

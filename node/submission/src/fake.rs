@@ -50,6 +50,7 @@ impl FakeStore {
         self.revision += 1;
         let before = RevisionRow {
             record: None,
+            follows_unfinished: false,
             head: self.head,
             parameters: self.parameters,
             options: self.options.clone(),

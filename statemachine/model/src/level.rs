@@ -215,7 +215,7 @@ pub enum Feature {
     /// Enables `StackOptions::lacks_check_credentials` and `Change::Stop`. The next plan of a
     /// configuration continues the work of a paused stack.
     JobRuns,
-    /// Enables `Difference::record`.
+    /// Enables `Difference::record` and `RevisionRow::follows_unfinished`.
     RevisionRecords,
 }
 

@@ -534,6 +534,8 @@ pub struct RevisionRow {
     pub trace: Option<Text>,
     /// Digest of the change's plan and note.
     pub record: Option<Digest>,
+    /// Whether this change took the place of a revision that had not converged.
+    pub follows_unfinished: bool,
 }
 
 impl RevisionRow {

@@ -19,6 +19,7 @@ const VALUE_FLAGS: &[&str] = &[
     "json-into",
     "lock-timeout",
     "lockfile",
+    "message",
     "module",
     "net-mirror",
     "out",

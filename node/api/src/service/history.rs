@@ -48,6 +48,14 @@ pub(crate) fn page(
     if !has_more && last < row.revision.0 {
         revisions.push(current_revision(row));
     }
+    let interrupting = state
+        .revisions(stack)
+        .filter(|it| it.row.follows_unfinished);
+    let interrupted = Vec::from_iter(interrupting.map(|it| it.revision.0 - 1));
+    for revision in &mut revisions {
+        revision.is_unfinished =
+            (revision.current && !revision.settled) || interrupted.contains(&revision.revision);
+    }
     let next_page_token = if has_more {
         page_token::encode(&[&last.to_string()])
     } else {

@@ -66,7 +66,10 @@ fn add_records(
         if !name.is_empty() {
             let is_complete = revision.plan.as_ref().is_some_and(|plan| plan.omitted == 0);
             let plan = revision.plan.get_or_insert_default();
-            plan.resources.retain(|resource| resource.name == name);
+            plan.resources.retain(|resource| {
+                let rest = resource.name.strip_prefix(name);
+                rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+            });
             plan.omitted = 0;
             if plan.resources.is_empty() && !is_complete {
                 let action = declared.get(&revision.revision);

@@ -85,15 +85,19 @@ pub(super) fn property_changes(
             continue;
         };
         budget.set(remaining);
-        changes.push(v1::PropertyChange {
+        let mut change = v1::PropertyChange {
             property: property.clone(),
             before,
             after,
             unknown: is_unknown,
             hidden: hidden_before || hidden_after,
             unknown_paths,
-            forces_replacement: false,
-        });
+            ..Default::default()
+        };
+        if let Some((old, new)) = old.zip(new) {
+            anneal_plan::add_hidden_changes(&mut change, old, new);
+        }
+        changes.push(change);
     }
     changes
 }

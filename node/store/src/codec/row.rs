@@ -372,6 +372,7 @@ fn revision(row: &RevisionRow) -> proto::RevisionRow {
         by: parts::optional_text(&row.author),
         trace: parts::optional_text(&row.trace),
         record: row.record.as_ref().map(parts::digest),
+        follows_unfinished: row.follows_unfinished,
     }
 }
 
@@ -388,6 +389,7 @@ fn read_revision(row: proto::RevisionRow) -> Result<RevisionRow, DecodeError> {
         author: parts::read_optional_text(row.by),
         trace: parts::read_optional_text(row.trace),
         record: parts::read_optional_digest(row.record)?,
+        follows_unfinished: row.follows_unfinished,
     })
 }
 

@@ -154,6 +154,7 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
         author: None,
         trace: None,
         record: None,
+        follows_unfinished: false,
     };
     let with_author = RevisionRow {
         author: Some("ann@desk".into()),
@@ -161,6 +162,10 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
     };
     let recorded = RevisionRow {
         record: Some(digest(5)),
+        ..revision.clone()
+    };
+    let interrupting = RevisionRow {
+        follows_unfinished: true,
         ..revision.clone()
     };
     let traced = RevisionRow {
@@ -312,6 +317,11 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
             "revision_recorded",
             RowKey::Revision(STACK, Revision(6)),
             RowValue::Revision(recorded.into()),
+        ),
+        (
+            "revision_after_unfinished",
+            RowKey::Revision(STACK, Revision(7)),
+            RowValue::Revision(interrupting.into()),
         ),
         ("past_renamed", past_key(), past(Some(renamed.into()))),
         ("past", past_key(), past(Some(desired().into()))),

@@ -58,6 +58,9 @@ impl ApplyContext<'_> {
             author: self.author.clone(),
             trace: self.trace.clone(),
             record: None,
+            follows_unfinished: self.state.has(Feature::RevisionRecords)
+                && !difference.automatic
+                && row.settled_revision != row.revision,
         };
         self.record_revision(id, revision, undo, difference.record.as_ref());
         self.replace_head_and_parameters(id, difference);

@@ -187,3 +187,64 @@ fn markdown_plan_names_what_it_destroys_and_fences_the_values() {
             .contains("applies only to")
     );
 }
+
+#[test]
+fn history_has_initial_values_moves_hidden_changes_and_unfinished_revisions() {
+    let source = r#"
+        resource "terraform_data" "old" { input = { port = 80, key = sensitive("k-1") } }
+    "#;
+    let project = Project::new(source).served();
+    project.ok(&[
+        "tofu",
+        "apply",
+        "-auto-approve",
+        "-stack",
+        "web",
+        "-message",
+        "First try",
+    ]);
+    let apply = ["apply", "--yes", "--stack", "web"];
+    project.edit(
+        r#"80, key = sensitive("k-1")"#,
+        r#"81, key = sensitive("k-2")"#,
+    );
+    let failing = "resource \"terraform_data\" \"x\" {\nprovisioner \"local-exec\" { command = \"false\" }\n}";
+    project.write("other.tf", failing);
+    project.fails(&apply);
+    project.edit("old", "new");
+    project.write(
+        "other.tf",
+        "moved {\nfrom = terraform_data.old\nto = terraform_data.new\n}",
+    );
+    project.ok(&apply);
+
+    let revision = |number| history(&project, "web", &["--revision", number]);
+    let (first, second) = (revision("1"), revision("2"));
+    assert!(
+        first.contains("First try") && first.contains("input.port: 80"),
+        "{first}"
+    );
+    assert!(
+        second.contains("input.key: a hidden value differs"),
+        "{second}"
+    );
+    assert!(
+        second.contains("has not finished") && !first.contains("has not finished"),
+        "{second}"
+    );
+    assert!(!(first + &second).contains("k-"));
+    let moved = history(&project, "web", &["--resource", "terraform_data.new"]);
+    assert!(moved.contains("moved from terraform_data.old"), "{moved}");
+}
+
+#[test]
+fn markdown_masks_short_secrets_that_an_operator_would_see() {
+    let project = Project::new(SOURCE);
+    project.apply();
+    project.edit("db://", "pg://");
+    let text = project.ok(&["plan", "-o", "markdown"]).out;
+    assert!(
+        text.contains("terraform_data.copy") && !text.contains("pw-1"),
+        "{text}"
+    );
+}

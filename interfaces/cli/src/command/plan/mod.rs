@@ -106,7 +106,8 @@ impl Plan {
         let opened = self
             .change
             .open(ctx, target, &self.configuration, Purpose::ReadObjects);
-        let (session, request) = opened.await?;
+        let (session, mut request) = opened.await?;
+        request.options.is_for_viewers = ctx.output_choice() == OutputChoice::Markdown;
         let has_changes = if self.request_review {
             request_review(ctx, &session, &request, self.expiry).await
         } else {

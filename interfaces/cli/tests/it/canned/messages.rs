@@ -235,6 +235,7 @@ pub(crate) fn change(property: &str) -> v1::PropertyChange {
         after: after.into(),
         unknown: false,
         hidden: before == after,
+        hidden_change_paths: Vec::new(),
         unknown_paths: Vec::new(),
         forces_replacement: property == "path",
     }

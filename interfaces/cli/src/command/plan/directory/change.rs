@@ -179,6 +179,7 @@ impl Change {
         let upload = prepared.files.into_iter();
         request.files = upload.map(|(name, data)| Text::new(name, data)).collect();
         request.credentials = credentials;
+        request.header.is_for_viewers = ctx.output_choice() == OutputChoice::Markdown;
         request.header.note = ctx.note.get();
         request.terraform_state = state;
         request.header.options = Some(args.options.clone().into());
