@@ -198,7 +198,8 @@ pub(crate) fn drift_check_note(observed_ms: u64, planned_at: i64) -> String {
         (hours, minutes, _) => format!("{hours} h {minutes} min"),
     };
     format!(
-        "this plan relies on the objects as they were last read, {age} before the plan.\n\
+        "this plan relies on the last recorded drift check or apply.\n\
+         The objects were last read {age} before the plan.\n\
          To read every object instead, pass -refresh=true."
     )
 }
