@@ -13,7 +13,7 @@ pub mod execute;
 mod fair_queue;
 pub mod host;
 #[cfg(test)]
-#[path = "../../../providers/core/src/hostile.rs"]
+#[path = "../../../providers/sdk/src/hostile.rs"]
 mod hostile;
 pub mod late;
 pub mod lease;

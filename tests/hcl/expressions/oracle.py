@@ -2,7 +2,7 @@
 
 An answer is `error`, or the value and the type as the console prints them. The console hides
 marks on unknown values, refinements and masked content, so for such values the answer also has
-the result of `probe.txt`. `describe` in `languages/hcl-eval/tests/it/cases.rs` is the counterpart.
+the result of `probe.txt`. `describe` in `languages/terraform/eval/tests/it/cases.rs` is the counterpart.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-DATA = Path(__file__).resolve().parents[3] / "languages/hcl-eval/tests/data"
+DATA = Path(__file__).resolve().parents[3] / "languages/terraform/eval/tests/data"
 SEPARATOR = "7310.0137"
 PLACEHOLDERS = {
     "(known after apply)": "<?>",

@@ -584,11 +584,11 @@ fn member(name: &str, dependency: &str) -> Crate {
 
 #[test]
 fn engine_dependency_on_an_interface_is_reported() {
-    let names = ["interfaces/heat", "node", "node/api", "tests/bench"];
-    let crates = names.map(|name| member(name, "interfaces/heat"));
+    let names = ["interfaces/heat/api", "node", "node/api", "tests/bench"];
+    let crates = names.map(|name| member(name, "interfaces/heat/api"));
     assert_eq!(
         dependencies_on_interfaces(&crates),
-        ["node/api must not depend on the interface interfaces/heat: move the shared code down"]
+        ["node/api must not depend on the interface interfaces/heat/api: move the shared code down"]
     );
 }
 

@@ -4,7 +4,7 @@ mod bodies;
 mod errors;
 mod expressions;
 mod fuzzing;
-#[path = "../../../../fuzz/harness/hcl.rs"]
+#[path = "../../../../../fuzz/harness/hcl.rs"]
 mod harness;
 mod recorded;
 

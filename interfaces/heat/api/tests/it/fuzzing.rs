@@ -90,7 +90,7 @@ fn fuzz(target: &str, harness: fn(&[u8]) -> bool) {
     if env::var_os(CAPPED).is_none() {
         return run_capped();
     }
-    let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/seeds");
+    let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../fuzz/seeds");
     let seeds = fs::read_dir(seeds.join(target)).expect("failed to list the seed directory");
     let mut seeds: Vec<Vec<u8>> = seeds
         .map(|entry| {

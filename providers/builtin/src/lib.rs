@@ -15,7 +15,7 @@ mod heat;
 mod hidden_modes;
 mod host_record;
 #[cfg(test)]
-#[path = "../../core/src/hostile.rs"]
+#[path = "../../sdk/src/hostile.rs"]
 mod hostile;
 mod http;
 mod instance_record;

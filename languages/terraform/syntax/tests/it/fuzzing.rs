@@ -23,7 +23,7 @@ impl Random {
 }
 
 fn seeds() -> Vec<Vec<u8>> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/seeds/hcl");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../fuzz/seeds/hcl");
     let entries = fs::read_dir(directory).unwrap();
     let mut seeds: Vec<_> = entries
         .map(|entry| fs::read(entry.unwrap().path()).unwrap())

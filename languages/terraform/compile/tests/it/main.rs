@@ -5,10 +5,10 @@ mod conditions;
 mod edges;
 mod effects;
 #[allow(dead_code, reason = "shared with the tests of the planner")]
-#[path = "../../../hcl-plan/tests/it/fake.rs"]
+#[path = "../../../plan/tests/it/fake.rs"]
 mod fake;
 #[allow(dead_code, reason = "shared with the tests of the planner")]
-#[path = "../../../hcl-plan/tests/it/harness.rs"]
+#[path = "../../../plan/tests/it/harness.rs"]
 mod harness;
 mod partial;
 mod providers;
