@@ -355,7 +355,7 @@ compare/hcl-openstack: openstack-cloud debug-binary ## Move a network and a serv
 		python3 -B tests/hcl/round_trip.py --anneal "$(DEBUG_BINARY)" --openstack tests/hcl/openstack
 
 compare/hcl-expressions: ## Compare the results of 100,000 random expressions with those of tofu
-	@$(BUILD) --release --locked -p anneal-hcl-eval --example answers
+	@$(BUILD) --release --locked -p anneal-tf-eval --example answers
 	@python3 -B tests/hcl/expressions/compare.py --cases 100000 --anneal "$(CARGO_TARGET_DIR)/release/examples/answers"
 
 TOFU_TOOLS = $(CARGO_TARGET_DIR)/tofu-tools

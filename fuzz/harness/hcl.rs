@@ -1,6 +1,6 @@
 //! Harness for the HCL parsers. A panic, a hang or excessive memory is a bug.
 
-use anneal_hcl_syntax::{
+use anneal_tf_syntax::{
     Body, Diagnostics, Expr, MAX_DEPTH, MAX_ERRORS, Source, parse_expression, parse_json,
     parse_native, parse_template,
 };

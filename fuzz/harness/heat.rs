@@ -66,7 +66,7 @@ async fn member(request: Request<tonic::body::Body>) -> Result<Response<Frames>,
 
 /// Returns the Heat API router, backed by the fake member.
 pub(crate) fn router() -> Router {
-    anneal_heat::router(tower::service_fn(member), "cluster")
+    anneal_heat_api::router(tower::service_fn(member), "cluster")
 }
 
 /// Sends the request encoded in `input`, which is a `METHOD PATH` line followed by the body.

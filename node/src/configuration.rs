@@ -1,13 +1,13 @@
 //! Plans a Terraform configuration without starting a member, and reads the planning settings from
 //! the environment.
 
-use anneal_configuration::{Configurations, Settings};
+pub use anneal_changes::configuration::ConfigurationPlan;
+use anneal_changes::configuration::{ConfigurationRequest, IncrementalPlans, Purpose};
 use anneal_definition::{Files, Limits};
-pub use anneal_planner::configuration::ConfigurationPlan;
-use anneal_planner::configuration::{ConfigurationRequest, IncrementalPlans, Purpose};
 use anneal_proto::v1;
 use anneal_provider::{Sandbox, Seals, default_host_dir};
 use anneal_submission::SubmitError;
+use anneal_tf_service::{Configurations, Settings};
 
 /// Plans the configuration in the header's `local_directory` for a stack that does not exist yet.
 /// The plan can be displayed but not applied. This function blocks.

@@ -59,7 +59,7 @@ pub mod network {
 
 /// Previews of submissions.
 pub mod preview {
-    pub use anneal_planner::submitter::preview;
+    pub use anneal_changes::submitter::preview;
 }
 
 /// A member's replica of the state.
@@ -81,7 +81,7 @@ pub use telemetry as seen;
 
 /// Compilation and submission of templates.
 pub mod submit {
-    pub use anneal_planner::submitter::{ChangeContext, RollbackTarget, SubmitOutcome, Submitter};
+    pub use anneal_changes::submitter::{ChangeContext, RollbackTarget, SubmitOutcome, Submitter};
     pub use anneal_submission::{
         Claim, Compiler, ConstraintCheckers, ConstraintChecks, ConstraintResults, CurrentStack,
         DesiredPage, InvalidTemplate, Pool, PreparedChange, ReceivedSubmission, StackReader,

@@ -85,7 +85,7 @@ class Lab:
         flags = ["--data-dir", "member", "--listen", self.env["ANNEAL_ENDPOINTS"]]
         settings = {
             "ANNEAL_INCREMENTAL_PLANS": "verify",
-            "ANNEAL_LOG": "info,anneal_planner::configuration=debug",
+            "ANNEAL_LOG": "info,anneal_changes::configuration=debug",
         }
         with self.log.open("a") as log:
             self.member = subprocess.Popen(

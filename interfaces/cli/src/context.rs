@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anneal_client::{Client, ClientBuilder, EndpointError, Error, StackName};
 use anneal_oidc::Cluster;
-use anneal_tfconfig::identity::state_directory;
+use anneal_tf_workdir::identity::state_directory;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -57,7 +57,7 @@ pub(crate) struct CliContext {
     /// The working directory before `--chdir` was applied. `None` without that flag.
     pub(crate) original_directory: Option<std::path::PathBuf>,
     /// Set if the command came from the OpenTofu-compatible command line.
-    pub(crate) compatible: Option<anneal_tofu::Mode>,
+    pub(crate) compatible: Option<anneal_tf_compatible_cli::Mode>,
     pub(crate) note: crate::note::Note,
     request_timeout: Duration,
     /// The template size limits from this command's flags. With local state, the member that runs

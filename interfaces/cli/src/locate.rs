@@ -13,7 +13,7 @@ mod templates;
 
 use std::path::PathBuf;
 
-use anneal_tfconfig::identity::state_directory;
+use anneal_tf_workdir::identity::state_directory;
 
 pub(crate) use self::flows::find_flow;
 pub(crate) use self::templates::{Inputs, follow_template, forget_template, record_template};

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use anneal_tfconfig::identity::state_directory;
+use anneal_tf_workdir::identity::state_directory;
 
 use crate::exit::{Failure, Outcome};
 

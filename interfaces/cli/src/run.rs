@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anneal_tofu::{Invocation, Program};
+use anneal_tf_compatible_cli::{Invocation, Program};
 use clap::CommandFactory;
 
 use crate::cli::OutputChoice;
@@ -133,17 +133,25 @@ pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
 /// Runs a command of the OpenTofu-compatible command line, in which errors exit with code 1.
 /// Only `fmt` has its own codes.
 fn run_compatible(program: Program, arguments: &[OsString]) -> u8 {
-    let invocation = anneal_tofu::parse(program, arguments, &|name| std::env::var_os(name));
+    let invocation =
+        anneal_tf_compatible_cli::parse(program, arguments, &|name| std::env::var_os(name));
     let command = invocation.as_ref().map(|invocation| &invocation.command);
-    let is_fmt = matches!(command, Ok(anneal_tofu::Command::Fmt(_)));
+    let is_fmt = matches!(command, Ok(anneal_tf_compatible_cli::Command::Fmt(_)));
     let outcome = invocation.and_then(|invocation| {
-        if let anneal_tofu::Command::HandOver(name) = &invocation.command {
-            return Err(anneal_tofu::hand_over::run(program, name, arguments));
+        if let anneal_tf_compatible_cli::Command::HandOver(name) = &invocation.command {
+            return Err(anneal_tf_compatible_cli::hand_over::run(
+                program, name, arguments,
+            ));
         }
         // Only environment variables select the cluster and set the limits.
         let mut cli = tofu::parse_native(vec!["plan".into()])?;
         cli.chdir.clone_from(&invocation.directory);
-        if invocation.mode.json && matches!(invocation.command, anneal_tofu::Command::Validate) {
+        if invocation.mode.json
+            && matches!(
+                invocation.command,
+                anneal_tf_compatible_cli::Command::Validate
+            )
+        {
             cli.common.output = OutputChoice::Json;
         }
         tofu::start_stream(&invocation)?;

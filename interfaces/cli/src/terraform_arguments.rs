@@ -4,7 +4,7 @@ use std::env::{self, VarError};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use anneal_tfconfig::run::is_configuration;
+use anneal_tf_workdir::run::is_configuration;
 use clap::CommandFactory as _;
 
 use crate::command::{Cli, Target, is_configuration_plan};

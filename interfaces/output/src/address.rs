@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 
 use anneal_client::{Client, Error, Read, ResourceName, StackName};
-use anneal_hcl_config::address::InstanceAddress;
+use anneal_tf_modules::address::InstanceAddress;
 
 /// Returns `true` for the properties and attributes that Anneal adds for its own use.
 pub fn is_reserved(name: &str) -> bool {

@@ -1,7 +1,7 @@
 //! Formats events as lines with aligned columns.
 
 use anneal_client::v1;
-use anneal_hcl_config::address::InstanceAddress;
+use anneal_tf_modules::address::InstanceAddress;
 
 use crate::address::with_addresses;
 use crate::text;

@@ -265,5 +265,5 @@ fn conclusion(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -
 
 /// Formats the last line of a plan, which has its totals.
 pub fn summary_line(resources: &[v1::PreviewResource]) -> String {
-    format!("Plan: {}.", anneal_plan::totals(resources))
+    format!("Plan: {}.", anneal_plan_summary::totals(resources))
 }

@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
 use anneal_client::v1;
-use anneal_hcl_config::address::InstanceAddress;
+use anneal_tf_modules::address::InstanceAddress;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -70,7 +70,7 @@ fn steps() -> MutexGuard<'static, Steps> {
 
 /// Starts the stream with the message that names the version of OpenTofu.
 pub fn enable() -> Outcome {
-    let version = anneal_hcl_config::LANGUAGE_VERSION.to_string();
+    let version = anneal_tf_modules::LANGUAGE_VERSION.to_string();
     IS_ENABLED.store(true, Ordering::Relaxed);
     let text = format!("OpenTofu {version}");
     emit(json!({"@message": text, "tofu": version, "type": "version", "ui": UI_VERSION}))

@@ -10,8 +10,8 @@ use anneal_openstack::OpenStackProvider;
 use anneal_output::exit::{Failure, Outcome};
 use anneal_output::warn;
 use anneal_provider::{Companion, Hosts, Registry};
-use anneal_provisioner::BuiltInProvisioners;
 use anneal_terraform::TerraformProviders;
+use anneal_tf_provisioner::BuiltInProvisioners;
 
 /// Returns a registry of all built-in providers, for a single command. Some providers need helper
 /// processes, which they start by re-executing this binary under an internal name.

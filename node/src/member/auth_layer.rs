@@ -197,7 +197,7 @@ impl AuthLayer {
         };
         cross_origin::check(request.uri(), request.headers(), trust)?;
         if connection.is_secure {
-            request.extensions_mut().insert(anneal_heat::Secure);
+            request.extensions_mut().insert(anneal_heat_api::Secure);
         }
         if self
             .authenticator

@@ -2,8 +2,7 @@
 
 use std::{io, sync::Arc, time::Duration};
 
-use anneal_configuration::WorkingDirectories;
-use anneal_planner::configuration::StoredStacks;
+use anneal_changes::configuration::StoredStacks;
 use anneal_provider::default_host_dir;
 use anneal_statemachine::{
     event::{Event, EventKind},
@@ -11,6 +10,7 @@ use anneal_statemachine::{
     message::Message,
 };
 use anneal_store::replica::Replica;
+use anneal_tf_service::WorkingDirectories;
 use tokio::{
     task::spawn_blocking,
     time::{sleep, timeout},

@@ -12,12 +12,12 @@ use anneal_definition::{
     PatchInput, PatchedTemplate, Problems, RenderError, SourceText, StoredText,
     nested::{DeployedGroups, NestedView},
 };
-use anneal_hcl_compile::{HclEvaluator, is_hcl_body};
 use anneal_template::Hot;
+use anneal_tf_compile::{HclEvaluator, is_hcl_body};
 use serde_json::Value;
 
 /// Compiles Heat templates (HOT), and evaluates compiled resources and outputs of both HOT and
-/// Terraform. Terraform configurations are compiled by `anneal-configuration` instead, because
+/// Terraform. Terraform configurations are compiled by `anneal-tf-service` instead, because
 /// compiling them requires a plan.
 pub(super) struct Languages;
 

@@ -11,10 +11,9 @@ use anneal_api::{
     access::{permit::worker_scope, revocation, sessions::Sessions},
     service,
 };
-use anneal_configuration::{Configurations, Settings};
+use anneal_changes::{preview::plan_cascade, submitter::Submitter};
 use anneal_definition::Frontend;
 use anneal_memory::MemoryMonitor;
-use anneal_planner::{preview::plan_cascade, submitter::Submitter};
 use anneal_provider_core::{Registry, default_host_dir};
 use anneal_runtime::{
     dispatch::AutoReviser,
@@ -25,6 +24,7 @@ use anneal_runtime::{
 };
 use anneal_store::{files::FilesService, replica::Replica};
 use anneal_submission::{Compiler, Pool};
+use anneal_tf_service::{Configurations, Settings};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;

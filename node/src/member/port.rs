@@ -54,7 +54,7 @@ impl Layer<Routes> for PortLayer {
         let grpc = self.auth.layer(grpc);
         // The Heat API and the web UI pass their caller's credentials on to the gRPC services, so
         // their calls go through the same authentication layer.
-        let heat = anneal_heat::router(grpc.clone(), &self.cluster_id);
+        let heat = anneal_heat_api::router(grpc.clone(), &self.cluster_id);
         let ui = anneal_ui::router(grpc.clone()).merge(self.browsers.router());
         PortService {
             auth: self.auth.clone(),
@@ -186,14 +186,14 @@ impl PortService {
         } else {
             match self.auth.admit_http(&mut request) {
                 Ok(call) => call,
-                Err(reason) => return respond(anneal_heat::forbidden(&reason)),
+                Err(reason) => return respond(anneal_heat_api::forbidden(&reason)),
             }
         };
         if wants_ui {
             return respond(browser::redirect_to_ui());
         }
         if is_metrics && let Err(reason) = self.auth.check_viewer(&request) {
-            return respond(anneal_heat::error_response(reason));
+            return respond(anneal_heat_api::error_response(reason));
         }
         let traced = (!is_public && !is_metrics).then(|| TracedCall::http(&request, redact_tokens));
         let response = self.web.call(request.map(axum::body::Body::new));
@@ -213,7 +213,7 @@ fn reject(request: &Request<Body>, rejection: Status) -> Response<TrackedBody> {
         let rejection = rejection.into_http::<Body>();
         return rejection.map(|body| TrackedBody::grpc(body, None));
     }
-    anneal_heat::error_response(rejection).map(|body| TrackedBody::new(body, None))
+    anneal_heat_api::error_response(rejection).map(|body| TrackedBody::new(body, None))
 }
 
 pub(super) fn is_grpc<B>(request: &Request<B>) -> bool {

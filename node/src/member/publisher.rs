@@ -22,13 +22,13 @@ pub(super) fn start(context: &Context, runs: Arc<dyn Runs>) -> Arc<dyn Part> {
     let (replica, registry) = (context.replica.clone(), Arc::new(context.providers.clone()));
     let finish = CancellationToken::new();
     let gate = context.config.stack_gate.clone();
-    let publisher = anneal_publish::run(anneal_publish::Context {
+    let publisher = anneal_tf_publish::run(anneal_tf_publish::Context {
         replica: context.replica.clone(),
         export: Arc::new(move |stack| export_with_secrets(&replica, &registry, stack)),
         runs,
         gate: gate.map(|gate| Arc::new(move |stack| gate.is_open(stack)) as _),
         finish: finish.clone(),
-        left_locks: anneal_publish::LeftLocks::default(),
+        left_locks: anneal_tf_publish::LeftLocks::default(),
     });
     let stop = context.stop.clone();
     let task = tokio::spawn(async move {

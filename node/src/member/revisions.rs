@@ -1,6 +1,6 @@
 //! Connects the dispatcher to the planner, so that neither has to depend on the other.
 
-use anneal_planner::submitter::Submitter;
+use anneal_changes::submitter::Submitter;
 use anneal_runtime::dispatch::AutoReviser;
 use anneal_statemachine::id::StackId;
 use anneal_store::replica::Leadership;

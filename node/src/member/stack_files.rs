@@ -7,8 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anneal_configuration::{Snapshot, WorkingDirectories};
-use anneal_planner::configuration::StoredStacks;
+use anneal_changes::configuration::StoredStacks;
 use anneal_runtime::{execute::HostFiles, lease::host_reports::report};
 use anneal_statemachine::{
     command::HostCommand,
@@ -16,6 +15,7 @@ use anneal_statemachine::{
     level::Feature,
 };
 use anneal_store::replica::Replica;
+use anneal_tf_service::{Snapshot, WorkingDirectories};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 

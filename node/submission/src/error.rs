@@ -5,7 +5,7 @@
 use std::{borrow::Cow, fmt};
 
 use anneal_definition as template;
-use anneal_plan::Stale;
+use anneal_plan_summary::Stale;
 use anneal_proto::v1;
 use anneal_statemachine::outcome::Rejection;
 use anneal_store::replica::{COMMAND_BYTES, LeaderHint, ProposeError, ReadError};

@@ -1,7 +1,7 @@
 //! Computes plan ids. A plan id is a deterministic digest of the base revision, the difference, and
 //! the providers' planned effects.
 
-use anneal_plan::Base;
+use anneal_plan_summary::Base;
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{

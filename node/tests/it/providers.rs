@@ -149,7 +149,7 @@ async fn rollback_keeps_current_credential() {
     let back = submitter
         .rollback(
             &request,
-            anneal_planner::submitter::RollbackTarget::Named(Revision(1)),
+            anneal_changes::submitter::RollbackTarget::Named(Revision(1)),
         )
         .await
         .unwrap();

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 """Compares the evaluator with `tofu console` on generated expressions.
 
-    cargo build --release -p anneal-hcl-eval --example answers
+    cargo build --release -p anneal-tf-eval --example answers
     tests/hcl/expressions/compare.py --anneal target/release/examples/answers --cases 100000
 
 Exits with 1 if an answer differs, unless the difference is known. Cases on which tofu panics
 have no reference answer, and are counted separately. `--record` rewrites the subset that the tests
-of `anneal-hcl-eval` replay.
+of `anneal-tf-eval` replay.
 """
 
 from __future__ import annotations

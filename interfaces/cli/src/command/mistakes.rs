@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use anneal_tfconfig::SAVED_PLAN_MAGIC;
-use anneal_tfconfig::run::{is_configuration, is_module_file};
+use anneal_tf_workdir::SAVED_PLAN_MAGIC;
+use anneal_tf_workdir::run::{is_configuration, is_module_file};
 
 use super::target::{
     Intent, TEMPLATE_EXTENSIONS, could_be_stack_name, has_default_template, has_template_extension,

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anneal_client::{Client, StackName};
 use anneal_request::check_name;
-use anneal_tfconfig::run::{is_configuration, is_module_file};
+use anneal_tf_workdir::run::{is_configuration, is_module_file};
 
 use super::configuration::{self, Variables, find_stack};
 pub(crate) use super::mistakes::{

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anneal_client::{Client, StackName, v1};
-use anneal_tfconfig::identity::{Choice, TemplateIdentity, TemplateMatch};
+use anneal_tf_workdir::identity::{Choice, TemplateIdentity, TemplateMatch};
 
 use super::configuration::refused;
 use super::stack_name::default_stack_name;

@@ -6,7 +6,7 @@ mod template;
 
 use std::path::{Path, PathBuf};
 
-use anneal_tfconfig::run::{Task, is_configuration};
+use anneal_tf_workdir::run::{Task, is_configuration};
 use clap::Args;
 
 use super::configuration::{self, PipelineFlags, Variables};

@@ -10,7 +10,7 @@ use anneal_node::replica::{Replica, ReplicaConfig};
 use anneal_node::storage::directory::DirectoryError;
 use anneal_node::telemetry::alarms::STATE_LOCK_LEFT;
 use anneal_server::{encryption_key, member_error, providers};
-use anneal_tfconfig::identity::{state_directory, state_directory_problem};
+use anneal_tf_workdir::identity::{state_directory, state_directory_problem};
 
 use super::program::{self, ProgramLock};
 use super::{Purpose, UNUSED_FILE, VERSION_FILE};

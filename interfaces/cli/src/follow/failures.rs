@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 
 use anneal_client::{Client, Read, StackName, codes, v1};
-use anneal_hcl_config::address::InstanceAddress;
+use anneal_tf_modules::address::InstanceAddress;
 
 use crate::address::shell_argument;
 use crate::output::held;

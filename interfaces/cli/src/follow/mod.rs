@@ -21,7 +21,7 @@ use anneal_client::{
     Client, Cursor, Ended, Error, Follow, From, Goal, Pages, Read, StackName, Step, Watch,
     WatchItem, v1,
 };
-use anneal_tfconfig::origin::ClusterRecord;
+use anneal_tf_workdir::origin::ClusterRecord;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
 
 use crate::cli::{OutputFormat, WaitMode};

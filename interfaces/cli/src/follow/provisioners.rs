@@ -7,8 +7,8 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use anneal_client::{Client, Read, ResourceName, StackName, v1};
-use anneal_hcl_config::address::InstanceAddress;
 use anneal_provider_core::truncate;
+use anneal_tf_modules::address::InstanceAddress;
 use tokio::time::{Instant, timeout_at};
 
 use crate::exit::Outcome;

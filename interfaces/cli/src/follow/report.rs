@@ -2,7 +2,7 @@
 //! hints, and JSON output is the stack itself.
 
 use anneal_client::{Error, Goal, Read, StackName, v1};
-use anneal_tfconfig::outputs;
+use anneal_tf_workdir::outputs;
 
 use super::failures::FailureReport;
 use super::{ChangeTracker, CommittedChange, WaitResult, stop};

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use anneal_client::{StackName, Text};
 use anneal_template::to_hot_json;
-use anneal_tfconfig::identity::{TEMPLATE_RECORDS, state_directory};
+use anneal_tf_workdir::identity::{TEMPLATE_RECORDS, state_directory};
 use serde_json::{Value as Json, json};
 
 use super::{is_decided, select_directory};

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-pub use anneal_tfconfig::run::VariableOption;
+pub use anneal_tf_workdir::run::VariableOption;
 
 use crate::Mode;
 

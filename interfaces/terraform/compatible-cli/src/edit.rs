@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_config::address::{InstanceAddress, ModuleInstance, ResourceMode, Target};
 use anneal_output::exit::{Failure, Outcome};
+use anneal_tf_modules::address::{InstanceAddress, ModuleInstance, ResourceMode, Target};
 
 use crate::command::EditAction;
 

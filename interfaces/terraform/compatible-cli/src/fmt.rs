@@ -10,7 +10,7 @@ use std::{
 };
 
 use anneal_atomic_file::Durability;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Source};
 use tempfile::NamedTempFile;
 
 use crate::command::Fmt;
@@ -124,7 +124,7 @@ impl Run<'_> {
         read: io::Result<Vec<u8>>,
     ) -> Result<Option<String>, Diagnostics> {
         let source = decode(name, read.map_err(|error| failed("read", name, &error))?)?;
-        let formatted = anneal_hcl_format::format(&source)?;
+        let formatted = anneal_tf_format::format(&source)?;
         let differs = formatted != source.text();
         let (check, output) = (self.arguments.check, &mut self.report.output);
         self.report.failed_check |= check && differs;

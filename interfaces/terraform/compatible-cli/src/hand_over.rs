@@ -8,8 +8,8 @@ use std::process::{Command, Stdio};
 use std::{env, fs};
 
 use anneal_output::exit::Failure;
-use anneal_tfconfig::PLUGIN_DIRS_FILE;
-use anneal_tfconfig::identity::data_dir;
+use anneal_tf_workdir::PLUGIN_DIRS_FILE;
+use anneal_tf_workdir::identity::data_dir;
 
 use crate::Program;
 use crate::parse::{PREPARES_TEST, split};

@@ -13,7 +13,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use anneal_output::exit::{Failure, Outcome};
-use anneal_tfconfig::identity::{LastInit, data_dir, has_backend_settings};
+use anneal_tf_workdir::identity::{LastInit, data_dir, has_backend_settings};
 
 use crate::Program;
 use crate::command::Init;

@@ -4,8 +4,8 @@ use std::fs;
 use std::io::ErrorKind;
 
 use anneal_output::exit::{Failure, Outcome};
-use anneal_tfconfig::PLUGIN_DIRS_FILE;
-use anneal_tfconfig::identity::data_dir;
+use anneal_tf_workdir::PLUGIN_DIRS_FILE;
+use anneal_tf_workdir::identity::data_dir;
 
 use crate::workspace::{failed, write};
 

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal as _};
 
 use anneal_output::Out;
 use anneal_output::exit::{Failure, Outcome};
-use anneal_tfconfig::run::{MissingVariable, VariableOption};
+use anneal_tf_workdir::run::{MissingVariable, VariableOption};
 
 use crate::Mode;
 

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use anneal_hcl_config::address::InstanceAddress;
+use anneal_tf_modules::address::InstanceAddress;
 
 use crate::Mode;
 

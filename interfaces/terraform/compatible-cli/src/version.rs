@@ -2,7 +2,7 @@
 
 use std::env::consts::{ARCH, OS};
 
-use anneal_hcl_config::LANGUAGE_VERSION;
+use anneal_tf_modules::LANGUAGE_VERSION;
 use serde_json::json;
 
 use crate::{Mode, Program};

@@ -10,8 +10,8 @@ use std::{env, fs, io};
 
 use anneal_output::exit::{Failure, Outcome};
 use anneal_output::note;
-use anneal_tfconfig::backend::StateLocation;
-use anneal_tfconfig::identity::{DEFAULT_WORKSPACE, Identity, data_dir};
+use anneal_tf_workdir::backend::StateLocation;
+use anneal_tf_workdir::identity::{DEFAULT_WORKSPACE, Identity, data_dir};
 
 use crate::Program;
 use crate::command::Workspace;

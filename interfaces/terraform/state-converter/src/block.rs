@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_compile::trace::TracedArguments;
-use anneal_hcl_config::{IgnoreChanges, ProvisionerWhen, Resource};
-use anneal_hcl_syntax::StepKind;
+use anneal_tf_compile::trace::TracedArguments;
+use anneal_tf_modules::{IgnoreChanges, ProvisionerWhen, Resource};
+use anneal_tf_syntax::StepKind;
 
 /// A `resource` block, evaluated for one of its instances.
 #[derive(Debug)]

@@ -6,12 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_compile::trace::{ExistingObject, Traced, TracedArguments, Tracer, trace};
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_hcl_config::{Config, Module, ProviderConfig};
-use anneal_hcl_syntax::Diagnostics;
 use anneal_terraform::state_file::{Provider, StateFile};
-use anneal_tfconfig::run::{Invocation, inspect, is_configuration};
+use anneal_tf_compile::trace::{ExistingObject, Traced, TracedArguments, Tracer, trace};
+use anneal_tf_modules::address::InstanceAddress;
+use anneal_tf_modules::{Config, Module, ProviderConfig};
+use anneal_tf_syntax::Diagnostics;
+use anneal_tf_workdir::run::{Invocation, inspect, is_configuration};
 
 use crate::block::ResourceBlock;
 use crate::configured::to_json;

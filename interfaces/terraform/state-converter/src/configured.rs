@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_compile::trace::{Origin, Traced};
-use anneal_hcl_value::{Step, Value, json};
 use anneal_terraform::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
+use anneal_tf_compile::trace::{Origin, Traced};
+use anneal_tf_value::{Step, Value, json};
 use serde_json::{Map, Value as Json, json};
 
 use crate::generated::Secrets;

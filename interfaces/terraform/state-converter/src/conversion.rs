@@ -3,7 +3,7 @@
 
 use anneal_client::v1;
 use anneal_terraform::state_file::StateFile;
-use anneal_tfconfig::run::Invocation;
+use anneal_tf_workdir::run::Invocation;
 use serde_json::{Map, Value as Json, json};
 
 use crate::Error;

@@ -13,8 +13,8 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::Error;
 use crate::addresses;
-pub use anneal_state_export::{ExportedConfiguration, is_configuration};
-use anneal_state_export::{TERRAFORM_VERSION, conflict, lineage, stored_instance};
+pub use anneal_tf_state_export::{ExportedConfiguration, is_configuration};
+use anneal_tf_state_export::{TERRAFORM_VERSION, conflict, lineage, stored_instance};
 
 /// Terraform's built-in resource type, which has no provider plugin.
 const BUILT_IN_TYPE: &str = "terraform_data";

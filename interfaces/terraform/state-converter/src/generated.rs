@@ -5,8 +5,8 @@ use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use anneal_hcl_syntax::printable;
 use anneal_template::TemplateRenderer;
+use anneal_tf_syntax::printable;
 use serde_json::{Map, Value as Json, json};
 
 use crate::Error;

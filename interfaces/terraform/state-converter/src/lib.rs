@@ -21,7 +21,7 @@ mod recorded;
 mod selection;
 mod template;
 
-pub use anneal_state_export::Error;
+pub use anneal_tf_state_export::Error;
 pub use conversion::{Conversion, ConversionOptions};
 pub use generated::GeneratedTemplate;
 

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_hcl_compile::trace::ExistingObject;
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_hcl_value::{Marks, Step, Type, Value, convert, json};
 use anneal_terraform::PortableState;
 use anneal_terraform::schema::{Attribute, Block, Schema};
 use anneal_terraform::state_file::{Instance, Provider, Resource, StateFile, address};
+use anneal_tf_compile::trace::ExistingObject;
+use anneal_tf_modules::address::InstanceAddress;
+use anneal_tf_value::{Marks, Step, Type, Value, convert, json};
 use serde_json::{Map, Value as Json, json};
 
 use crate::Error;

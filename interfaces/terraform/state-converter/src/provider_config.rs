@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_compile::trace::Origin;
 use anneal_terraform::state_file::Provider;
+use anneal_tf_compile::trace::Origin;
 use serde_json::{Map, Value as Json, json};
 
 use crate::Error;

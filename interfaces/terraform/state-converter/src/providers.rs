@@ -6,11 +6,11 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use anneal_hcl_syntax::{Source, parse_native};
 use anneal_provider_core::{Companion, Hosts as _};
 use anneal_terraform::schema::Schema;
 use anneal_terraform::state_file::Provider;
 use anneal_terraform::{PortableState, TerraformProviders};
+use anneal_tf_syntax::{Source, parse_native};
 use serde_json::{Map, Value as Json};
 
 use crate::Error;

@@ -5,8 +5,8 @@
 //! a digest. The state is the fallback if the files are unavailable, or if a preview shows that the
 //! configured value would change the object.
 
-use anneal_hcl_compile::trace::Traced;
 use anneal_terraform::schema::Schema;
+use anneal_tf_compile::trace::Traced;
 use serde_json::Value as Json;
 
 use crate::configured::to_json;

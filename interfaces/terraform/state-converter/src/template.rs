@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_compile::trace::{Origin, Traced};
-use anneal_hcl_value::Step;
 use anneal_template::render_template;
 use anneal_terraform::state_file::Provider;
+use anneal_tf_compile::trace::{Origin, Traced};
+use anneal_tf_value::Step;
 use serde_json::{Map, Value as Json, json};
 
 use crate::Error;

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 use std::{fs, io};
 
-use anneal_backend::{Backend, Connection, Environment, Lock, LockHolder, State};
-use anneal_hcl_config::backend::Backend as Block;
-use anneal_hcl_value::{Value, json};
+use anneal_tf_backend::{Backend, Connection, Environment, Lock, LockHolder, State};
+use anneal_tf_modules::backend::Backend as Block;
+use anneal_tf_value::{Value, json};
 
 use crate::identity::{DEFAULT_WORKSPACE, Request, all_settings};
 
@@ -102,7 +102,7 @@ impl StateLocation {
     ///
     /// # Errors
     ///
-    /// Returns the reason if the backend is not one that `anneal-backend` supports, or if a setting
+    /// Returns the reason if the backend is not one that `anneal-tf-backend` supports, or if a setting
     /// is not known.
     pub fn backend(&self) -> Result<&Backend, String> {
         match &self.place {
@@ -258,7 +258,7 @@ impl StateLocation {
     }
 
     async fn read_remote(&self, backend: &Backend) -> Result<StateAndLock, String> {
-        let describe = |error: anneal_backend::Error| error.to_string();
+        let describe = |error: anneal_tf_backend::Error| error.to_string();
         let connection = self.connect(backend).await?;
         let lock = connection
             .lock_holder()

@@ -6,9 +6,9 @@ mod input;
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
 use anneal_budget::{Budget, Limits};
-use anneal_hcl_eval::{Scope, evaluate_for_console};
-use anneal_hcl_plan::{Console, Context, Options, State};
-use anneal_hcl_syntax::{Diagnostics, MAX_SOURCE_BYTES, Source, has_errors, parse_expression};
+use anneal_tf_eval::{Scope, evaluate_for_console};
+use anneal_tf_plan::{Console, Context, Options, State};
+use anneal_tf_syntax::{Diagnostics, MAX_SOURCE_BYTES, Source, has_errors, parse_expression};
 
 use editor::{Editor, Line};
 use input::Input;
@@ -136,8 +136,8 @@ impl Session<'_> {
 
 #[cfg(test)]
 mod tests {
-    use anneal_hcl_eval::EmptyScope;
-    use anneal_hcl_functions::NoHost;
+    use anneal_tf_eval::EmptyScope;
+    use anneal_tf_functions::NoHost;
 
     use super::*;
 

@@ -18,8 +18,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anneal_hcl_config::VersionConstraints;
-use anneal_hcl_syntax::{Diagnostic, is_identifier, printable};
+use anneal_tf_modules::VersionConstraints;
+use anneal_tf_syntax::{Diagnostic, is_identifier, printable};
 use semver::Version;
 use tokio::runtime::Handle;
 

@@ -19,4 +19,4 @@ pub mod usage;
 
 pub use upload::SAVED_PLAN_MAGIC;
 
-pub use anneal_hcl_host::providers::PLUGIN_DIRS_FILE;
+pub use anneal_tf_plan_io::providers::PLUGIN_DIRS_FILE;

@@ -5,16 +5,16 @@ mod variables;
 use std::ffi::OsString;
 use std::path::Path;
 
-use anneal_hcl_config::{InputSource, Loaded, ModuleLoader, ModuleLocation, ModuleRequest};
-use anneal_hcl_functions::Host;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
 use anneal_proto::v1::InstalledModule;
+use anneal_tf_functions::Host;
+use anneal_tf_modules::{InputSource, Loaded, ModuleLoader, ModuleLocation, ModuleRequest};
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Source};
 
 pub use self::variables::VariableOption;
 pub(crate) use self::variables::sources as variable_sources;
 use crate::install::Installer;
 use crate::upload::{link_target, normalized};
-use anneal_hcl_host::sources::Reader;
+use anneal_tf_plan_io::sources::Reader;
 
 /// The inputs of [`load`].
 pub struct Request<'a> {
@@ -66,7 +66,7 @@ pub(crate) fn load_with_inputs(
         modules: Vec::new(),
     };
     let (host, workspace) = (request.host, request.workspace);
-    let loaded = anneal_hcl_config::load(&mut loader, &sources, host, workspace, diagnostics)?;
+    let loaded = anneal_tf_modules::load(&mut loader, &sources, host, workspace, diagnostics)?;
     let inputs = Inputs {
         variables: sources,
         modules: loader.modules,

@@ -14,8 +14,8 @@ use std::path::PathBuf;
 use std::{fmt, fs, io};
 
 use anneal_atomic_file::Durability;
-use anneal_backend::State;
 use anneal_proto::v1::{Stack, SubmitHeader, SubmitReply, publishing::Mode};
+use anneal_tf_backend::State;
 use serde::{Deserialize, Serialize};
 
 pub use self::claim::{EMPTY_BACKEND_TAG, ImportableState, is_import_tag};

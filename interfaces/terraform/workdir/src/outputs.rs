@@ -1,9 +1,9 @@
 //! Formats the outputs of a stack as `terraform output` does.
 
-use anneal_hcl_eval::format_value;
-use anneal_hcl_value::{Data, Value, convert, json};
 use anneal_proto::v1::Output;
 use anneal_terraform::state_file::StateFile;
+use anneal_tf_eval::format_value;
+use anneal_tf_value::{Data, Value, convert, json};
 
 /// Reads the outputs of one of Terraform's state files.
 pub fn of_state_file(bytes: &[u8]) -> Result<Vec<Output>, String> {

@@ -1,7 +1,7 @@
 //! Builds the part of a request that makes a stack publish its state.
 
-use anneal_backend::Environment;
 use anneal_proto::v1::{Publishing, publishing::Mode};
+use anneal_tf_backend::Environment;
 
 use crate::backend::StateLocation;
 use crate::identity::setting;

@@ -16,11 +16,11 @@ use std::{env, fs, panic, thread};
 
 use anneal_budget::{self as budget, Exhausted};
 use anneal_budget::{Budget, Limits};
-use anneal_hcl_config::{InputValues, select_files};
-use anneal_hcl_host::files::{LocalHost, Phase};
-use anneal_hcl_host::providers::{PluginOptions, Requirements};
-use anneal_hcl_plan::Context;
-use anneal_hcl_syntax::{
+use anneal_tf_modules::{InputValues, select_files};
+use anneal_tf_plan::Context;
+use anneal_tf_plan_io::files::{LocalHost, Phase};
+use anneal_tf_plan_io::providers::{PluginOptions, Requirements};
+use anneal_tf_syntax::{
     Diagnostic, Diagnostics, MAX_SOURCE_BYTES, Source, has_errors, parse_native,
 };
 use tokio::runtime::Handle;
@@ -225,7 +225,7 @@ fn run_and_report(invocation: &Invocation, task: &Task) -> Status {
     });
     if let Task::Validate { json: true } = task {
         let written =
-            report::output(|out| anneal_tfplan::json::write_validation(out, &diagnostics));
+            report::output(|out| anneal_tf_render::json::write_validation(out, &diagnostics));
         let Err(error) = written else {
             return status;
         };

@@ -15,11 +15,11 @@ use std::path::{Component, Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use anneal_budget::{Budget, Limits};
-use anneal_hcl_config::{Config, Loaded, ModuleNode, Resource};
-use anneal_hcl_eval::evaluate_constant;
-use anneal_hcl_host::providers::LOCK_FILE;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source, parse_expression};
 use anneal_proto::v1::{self, InstalledModule};
+use anneal_tf_eval::evaluate_constant;
+use anneal_tf_modules::{Config, Loaded, ModuleNode, Resource};
+use anneal_tf_plan_io::providers::LOCK_FILE;
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Source, parse_expression};
 
 use self::reads::RecordingHost;
 pub use self::walk::SAVED_PLAN_MAGIC;

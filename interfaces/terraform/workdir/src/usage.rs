@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_config::Config;
-use anneal_hcl_syntax::Body;
+use anneal_tf_modules::Config;
+use anneal_tf_syntax::Body;
 
 /// Variables with which common providers select an account, a region or a server.
 const PROVIDER_VARIABLES: &[&str] = &[

@@ -2,8 +2,8 @@
 //! which resource and output bodies are stored.
 
 use anneal_definition::value::Value as Plain;
-use anneal_hcl_value::json::{decode_type, encode_type};
-use anneal_hcl_value::{
+use anneal_tf_value::json::{decode_type, encode_type};
+use anneal_tf_value::{
     AttributeConstraint, Constraint, Data, Marks, Number, Step, Type, Value, convert,
 };
 

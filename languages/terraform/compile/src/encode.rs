@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::value::{Callee, Value as Plain};
 use anneal_definition::{Reference, body, budget};
-use anneal_hcl_value::{Constraint, Value};
+use anneal_tf_value::{Constraint, Value};
 
 use crate::data::{integer, to_plain};
 use crate::operation::{Obstacle, Operation};

@@ -9,9 +9,9 @@ use anneal_definition::{
     EvaluateError, Evaluated, EvaluatedOutput, Evaluator, Limits, Lookup, PartlyEvaluated,
     Reference, budget, push_pointer,
 };
-use anneal_hcl_syntax::{Expr, MAX_DEPTH};
-use anneal_hcl_value::json::{decode_type, encode_type};
-use anneal_hcl_value::{Marks, Type, Value};
+use anneal_tf_syntax::{Expr, MAX_DEPTH};
+use anneal_tf_value::json::{decode_type, encode_type};
+use anneal_tf_value::{Marks, Type, Value};
 use serde_json::Value as Json;
 
 use crate::data::{as_integer, as_list, from_plain, to_plain};

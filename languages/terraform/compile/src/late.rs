@@ -14,10 +14,10 @@ use std::collections::BTreeMap;
 
 use anneal_definition::body::TYPES_ATTRIBUTE;
 use anneal_definition::push_pointer;
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_hcl_value::json::encode_type;
-use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
-use anneal_hcl_value::{Step, Value};
+use anneal_tf_modules::address::InstanceAddress;
+use anneal_tf_value::json::encode_type;
+use anneal_tf_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
+use anneal_tf_value::{Step, Value};
 use serde_json::{Value as Json, json};
 
 use crate::data::to_plain;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ProviderConfigAddress};
-use anneal_hcl_plan::ProviderInstance;
-use anneal_hcl_value::{Marks, Path, Step, Value};
+use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ProviderConfigAddress};
+use anneal_tf_plan::ProviderInstance;
+use anneal_tf_value::{Marks, Path, Step, Value};
 use serde_json::{Value as Json, json};
 
 /// Metadata about a Terraform resource instance, for use by later plans.
@@ -137,7 +137,7 @@ fn decode_step(step: &Json) -> Option<Step> {
 
 #[cfg(test)]
 mod tests {
-    use anneal_hcl_value::Type;
+    use anneal_tf_value::Type;
 
     use super::*;
 

@@ -17,14 +17,14 @@ use std::borrow::Cow;
 
 use anneal_budget::Limits;
 use anneal_budget::{self as budget, Exhausted};
-use anneal_hcl_syntax::{Diagnostic, Expr, ExprKind, ObjectItem, Span};
-use anneal_hcl_value::{Entries, Marks, Name, Number, Type, Value, convert};
+use anneal_tf_syntax::{Diagnostic, Expr, ExprKind, ObjectItem, Span};
+use anneal_tf_value::{Entries, Marks, Name, Number, Type, Value, convert};
 
 use crate::scope::Scope;
 use reuse::Part;
 
 /// Maximum combined depth of an expression and the templates that it renders.
-const MAX_DEPTH: usize = anneal_hcl_syntax::MAX_DEPTH + 56;
+const MAX_DEPTH: usize = anneal_tf_syntax::MAX_DEPTH + 56;
 
 /// An error that ends the evaluation. Neither `try`, `can` nor an untaken branch suppresses it.
 struct Fatal(Box<Diagnostic>);

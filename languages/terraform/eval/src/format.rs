@@ -1,6 +1,6 @@
 //! The console's notation for values and types.
 
-use anneal_hcl_value::{Data, Type, Value};
+use anneal_tf_value::{Data, Type, Value};
 
 const VALUE_INDENT: usize = 2;
 const TYPE_INDENT: usize = 4;

@@ -10,9 +10,9 @@ mod scope;
 mod type_expression;
 
 use anneal_budget as budget;
-use anneal_hcl_functions::NoHost;
-use anneal_hcl_syntax::{Diagnostic, Expr, ExprKind};
-use anneal_hcl_value::Value;
+use anneal_tf_functions::NoHost;
+use anneal_tf_syntax::{Diagnostic, Expr, ExprKind};
+use anneal_tf_value::Value;
 
 use evaluator::{Context, Evaluator};
 pub use format::{format_type, format_value};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use anneal_hcl_syntax::{Expr, Traversal};
-use anneal_hcl_value::Value;
+use anneal_tf_syntax::{Expr, Traversal};
+use anneal_tf_value::Value;
 
 /// Strings up to this [`Value::size`] are compared by content. A size of 8 corresponds to about 256
 /// bytes.

@@ -1,8 +1,8 @@
 //! The interface through which an expression reaches names, providers and the outside world.
 
-use anneal_hcl_functions::{Host, NoHost};
-use anneal_hcl_syntax::{Diagnostic, Traversal};
-use anneal_hcl_value::Value;
+use anneal_tf_functions::{Host, NoHost};
+use anneal_tf_syntax::{Diagnostic, Traversal};
+use anneal_tf_value::Value;
 
 use crate::memo::Memo;
 
@@ -99,7 +99,7 @@ pub enum ProviderCallError {
     /// The provider or function does not exist or cannot be reached. `try` does not hide this.
     Unavailable(Diagnostic),
     /// The function rejected the call. HCL's `try` can catch this error.
-    Failed(anneal_hcl_functions::Error),
+    Failed(anneal_tf_functions::Error),
 }
 
 /// A scope in which every reference is an error. Functions can still be called, and use the given

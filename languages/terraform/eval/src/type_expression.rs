@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_functions::NoHost;
-use anneal_hcl_syntax::{Call, Diagnostic, Expr, ExprKind};
-use anneal_hcl_value::{AttributeConstraint, Constraint, MAX_DEPTH, Type};
+use anneal_tf_functions::NoHost;
+use anneal_tf_syntax::{Call, Diagnostic, Expr, ExprKind};
+use anneal_tf_value::{AttributeConstraint, Constraint, MAX_DEPTH, Type};
 
 use crate::evaluator::{Context, Evaluator};
 use crate::scope::EmptyScope;

@@ -11,7 +11,7 @@ mod spacing;
 mod tests;
 mod token;
 
-use anneal_hcl_syntax::{Diagnostics, Source, has_errors, parse_native};
+use anneal_tf_syntax::{Diagnostics, Source, has_errors, parse_native};
 
 /// Returns the text of a source in the native syntax, formatted, or the source's syntax errors.
 pub fn format(source: &Source) -> Result<String, Diagnostics> {

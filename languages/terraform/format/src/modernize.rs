@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use anneal_hcl_syntax::{Block, Body, quote};
+use anneal_tf_syntax::{Block, Body, quote};
 
 use crate::token::{Kind, Token, scan};
 

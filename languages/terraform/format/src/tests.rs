@@ -1,4 +1,4 @@
-use anneal_hcl_syntax::Source;
+use anneal_tf_syntax::Source;
 
 fn format(text: &str) -> String {
     crate::format(&Source::new("main.tf", text)).unwrap()

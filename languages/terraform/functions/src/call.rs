@@ -1,6 +1,6 @@
 //! The arguments that the body of a function receives.
 
-use anneal_hcl_value::{Number, Type, Value};
+use anneal_tf_value::{Number, Type, Value};
 
 use crate::error::{Error, Result};
 use crate::host::Host;

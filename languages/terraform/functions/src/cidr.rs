@@ -2,7 +2,7 @@
 
 mod address;
 
-use anneal_hcl_value::{Type, Value};
+use anneal_tf_value::{Type, Value};
 use num_bigint::BigInt;
 
 use crate::call::Call;

@@ -5,7 +5,7 @@ mod search;
 mod sequences;
 mod sets;
 
-use anneal_hcl_value::{Type, Value, unify};
+use anneal_tf_value::{Type, Value, unify};
 
 use crate::error::{Error, Result};
 use crate::function::{Function, Param};

@@ -1,7 +1,7 @@
 //! Functions that change a value's type or its marks, such as sensitivity.
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Marks, Type, Value, convert};
+use anneal_tf_value::{Marks, Type, Value, convert};
 
 use crate::error::Error;
 use crate::function::{Function, Param};

@@ -3,7 +3,7 @@
 mod rsa;
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Type, Value};
+use anneal_tf_value::{Type, Value};
 use md5::Md5;
 use sha1::Sha1;
 use sha2::{Digest, Sha256, Sha512};

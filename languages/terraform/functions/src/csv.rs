@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_value::{Name, Type, Value, to_nfc};
+use anneal_tf_value::{Name, Type, Value, to_nfc};
 
 use crate::error::{Error, Result};
 use crate::function::{Function, Param};

@@ -1,6 +1,6 @@
 //! Functions on dates and times.
 
-use anneal_hcl_value::{Type, Value};
+use anneal_tf_value::{Type, Value};
 
 use crate::call::Call;
 use crate::error::{Error, Result};

@@ -2,7 +2,7 @@
 
 mod charset;
 
-use anneal_hcl_value::Type;
+use anneal_tf_value::Type;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::bytes::{from_base64, to_base64, to_utf8};

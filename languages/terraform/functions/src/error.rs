@@ -76,8 +76,8 @@ impl From<Exhausted> for Error {
     }
 }
 
-impl From<anneal_hcl_value::Error> for Error {
-    fn from(error: anneal_hcl_value::Error) -> Self {
+impl From<anneal_tf_value::Error> for Error {
+    fn from(error: anneal_tf_value::Error) -> Self {
         match budget::exhausted() {
             Some(exhausted) => exhausted.into(),
             None if error.path.0.is_empty() => Self::new(error.message),

@@ -3,7 +3,7 @@
 mod glob;
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Type, Value};
+use anneal_tf_value::{Type, Value};
 
 use crate::bytes::to_base64;
 use crate::call::Call;

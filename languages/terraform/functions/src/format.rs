@@ -1,7 +1,7 @@
 //! `format` and `formatlist`.
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Data, Number, Refinement, Type, Value, convert, json};
+use anneal_tf_value::{Data, Number, Refinement, Type, Value, convert, json};
 use num_bigint::Sign;
 
 use crate::call::Call;

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Marks, Type, Value, convert};
+use anneal_tf_value::{Marks, Type, Value, convert};
 
 use crate::call::Call;
 use crate::error::{Error, ErrorKind, Result};

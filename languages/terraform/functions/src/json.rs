@@ -1,7 +1,7 @@
 //! `jsonencode` and `jsondecode`.
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Type, Value, json};
+use anneal_tf_value::{Type, Value, json};
 
 use crate::call::Call;
 use crate::error::{Error, Result};

@@ -1,7 +1,7 @@
 //! Functions on numbers.
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Number, Type, Value, convert};
+use anneal_tf_value::{Number, Type, Value, convert};
 
 use crate::call::Call;
 use crate::error::{Error, Result};

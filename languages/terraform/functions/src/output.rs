@@ -2,7 +2,7 @@
 //! memory to the evaluation budget.
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Type, Value};
+use anneal_tf_value::{Type, Value};
 use unicode_segmentation::UnicodeSegmentation;
 
 use crate::error::{Error, Result};

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Type, Value};
+use anneal_tf_value::{Type, Value};
 use regex::{Captures, Regex, RegexBuilder};
 
 use crate::call::Call;

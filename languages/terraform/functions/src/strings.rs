@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Type, Value};
+use anneal_tf_value::{Type, Value};
 
 use crate::call::Call;
 use crate::error::{Error, Result};

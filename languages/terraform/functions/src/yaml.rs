@@ -5,7 +5,7 @@ mod encode;
 mod parse;
 mod scalar;
 
-use anneal_hcl_value::Type;
+use anneal_tf_value::Type;
 
 use crate::function::{Function, Param};
 use crate::output;

@@ -5,9 +5,9 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use anneal_hcl_eval::evaluate_constant;
-use anneal_hcl_syntax::{Block, Body, Expr};
-use anneal_hcl_value::Value;
+use anneal_tf_eval::evaluate_constant;
+use anneal_tf_syntax::{Block, Body, Expr};
+use anneal_tf_value::Value;
 
 const DEFAULT_WORKSPACE: &str = "default";
 const DEFAULT_FILE: &str = "terraform.tfstate";
@@ -233,7 +233,7 @@ pub fn normalized(path: &Path) -> PathBuf {
 
 #[cfg(test)]
 mod tests {
-    use anneal_hcl_syntax::{Source, parse_file};
+    use anneal_tf_syntax::{Source, parse_file};
 
     use super::*;
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_eval::evaluate_constant;
-use anneal_hcl_syntax::{
+use anneal_tf_eval::evaluate_constant;
+use anneal_tf_syntax::{
     Diagnostic, Diagnostics, Expr, Source, Span, closest, parse_expression, parse_json,
     parse_native,
 };
-use anneal_hcl_value::Value;
+use anneal_tf_value::Value;
 
 use crate::address::Name;
 use crate::module::{Module, Variable};

@@ -3,7 +3,7 @@
 //! `required_version` in a `.tf` file is not checked, so these errors are what tells a user that a
 //! module needs a newer tool.
 
-use anneal_hcl_syntax::{Block, Body, Diagnostic, Diagnostics, Expr, Ident};
+use anneal_tf_syntax::{Block, Body, Diagnostic, Diagnostics, Expr, Ident};
 
 use crate::version::LANGUAGE_VERSION;
 

@@ -1,6 +1,6 @@
 //! The version of the language, and constraints on versions.
 
-pub use anneal_hcl_value::version::VersionConstraints;
+pub use anneal_tf_value::version::VersionConstraints;
 use semver::Version;
 
 /// The version of OpenTofu whose language is implemented. A module's constraints on OpenTofu's

@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use anneal_hcl_config::address::{Name, ProviderAddress, ResourceAddress, ResourceMode};
-use anneal_hcl_syntax::{Diagnostic, closest};
+use anneal_tf_modules::address::{Name, ProviderAddress, ResourceAddress, ResourceMode};
+use anneal_tf_syntax::{Diagnostic, closest};
 
 use crate::builtin::WithBuiltin;
 use crate::object::ResourceType;

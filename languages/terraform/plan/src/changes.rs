@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{
+use anneal_tf_modules::address::{
     AbsResource, ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ModulePath, Name,
     ProviderConfigAddress,
 };
-use anneal_hcl_value::schema::Schema;
-use anneal_hcl_value::{Path, Value};
+use anneal_tf_value::schema::Schema;
+use anneal_tf_value::{Path, Value};
 
 use crate::builtin::mark_outputs;
 use crate::coverage::{Coverage, DeferralReason, keep_dependencies};

@@ -3,8 +3,8 @@
 //! OpenTofu accepts such a copy in `for_each` and in a plain root output, so the copy gets no mark.
 //! A plan only masks the matching text where it displays a value.
 
-use anneal_hcl_value::Value;
 use anneal_mask::SecretSet;
+use anneal_tf_value::Value;
 
 use crate::builtin::WithBuiltin;
 use crate::changes::Plan;

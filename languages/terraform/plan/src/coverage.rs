@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use anneal_hcl_config::address::{AbsResource, ConfigResource, InstanceAddress, Target};
+use anneal_tf_modules::address::{AbsResource, ConfigResource, InstanceAddress, Target};
 
 use crate::state::StateObject;
 

@@ -1,11 +1,11 @@
 //! Evaluates `count`, `for_each` and `enabled`.
 
 use anneal_budget as budget;
-use anneal_hcl_config::Repetition;
-use anneal_hcl_config::address::InstanceKey;
-use anneal_hcl_eval::{Scope, evaluate};
-use anneal_hcl_syntax::{Diagnostic, Expr};
-use anneal_hcl_value::{Type, Value, convert};
+use anneal_tf_eval::{Scope, evaluate};
+use anneal_tf_modules::Repetition;
+use anneal_tf_modules::address::InstanceKey;
+use anneal_tf_syntax::{Diagnostic, Expr};
+use anneal_tf_value::{Type, Value, convert};
 
 /// Maximum number of resource and module instances in a plan, which bounds its memory.
 pub(crate) const MAX_INSTANCES: usize = 1_000_000;

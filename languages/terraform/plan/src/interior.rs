@@ -14,12 +14,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{
+use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, Name, ProviderConfigAddress,
     ResourceAddress,
 };
-use anneal_hcl_syntax::{StepKind, Traversal};
-use anneal_hcl_value::{Marks, Path, Type, Value};
+use anneal_tf_syntax::{StepKind, Traversal};
+use anneal_tf_value::{Marks, Path, Type, Value};
 
 /// Specifies what an incremental plan skips: the interior of each listed module instance.
 ///

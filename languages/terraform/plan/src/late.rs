@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_config::address::{InstanceAddress, ModuleInstance};
-use anneal_hcl_syntax::Diagnostics;
-use anneal_hcl_value::{Name, Value};
+use anneal_tf_modules::address::{InstanceAddress, ModuleInstance};
+use anneal_tf_syntax::Diagnostics;
+use anneal_tf_value::{Name, Value};
 
 use crate::providers::ProviderInstance;
 

@@ -4,7 +4,7 @@
 //! values, outputs and resources. They then evaluate the nodes in dependency order, and send the
 //! provider requests of independent resources as batches.
 //!
-//! All effects go through the [`Providers`] and [`Host`](anneal_hcl_functions::Host) traits. This
+//! All effects go through the [`Providers`] and [`Host`](anneal_tf_functions::Host) traits. This
 //! crate knows nothing about the plugin protocol, files or the presentation of a plan.
 
 mod body;

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_budget as budget;
-use anneal_hcl_config::address::{
+use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ModulePath, ModuleStep,
     ResourceAddress, ResourceMode, Target,
 };
-use anneal_hcl_config::{Config, Moved, Removed, Repetition};
-use anneal_hcl_syntax::Diagnostic;
+use anneal_tf_modules::{Config, Moved, Removed, Repetition};
+use anneal_tf_syntax::Diagnostic;
 
 use crate::changes::Plan;
 use crate::report::Report;

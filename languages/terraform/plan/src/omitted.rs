@@ -4,10 +4,10 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_hcl_config::address::ModuleInstance;
-use anneal_hcl_eval::Resolved;
-use anneal_hcl_syntax::Traversal;
-use anneal_hcl_value::Value;
+use anneal_tf_eval::Resolved;
+use anneal_tf_modules::address::ModuleInstance;
+use anneal_tf_syntax::Traversal;
+use anneal_tf_value::Value;
 
 use crate::copies::has_string;
 use crate::expansion::collect;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{InstanceAddress, Target};
-use anneal_hcl_config::{Config, InputValues};
-use anneal_hcl_functions::Host;
-use anneal_hcl_value::Value;
-use anneal_hcl_value::schema::Schema;
+use anneal_tf_functions::Host;
+use anneal_tf_modules::address::{InstanceAddress, Target};
+use anneal_tf_modules::{Config, InputValues};
+use anneal_tf_value::Value;
+use anneal_tf_value::schema::Schema;
 
 use crate::interior::Omitted;
 use crate::providers::{ProviderInstance, Providers};

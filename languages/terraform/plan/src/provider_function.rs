@@ -1,11 +1,11 @@
 //! Calls of the functions that providers define.
 
-use anneal_hcl_config::Module;
-use anneal_hcl_eval::{ProviderCallError, ProviderFunction};
-use anneal_hcl_functions::{Error, ErrorKind};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::schema::FunctionSchema;
-use anneal_hcl_value::{Marks, Value, convert};
+use anneal_tf_eval::{ProviderCallError, ProviderFunction};
+use anneal_tf_functions::{Error, ErrorKind};
+use anneal_tf_modules::Module;
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::schema::FunctionSchema;
+use anneal_tf_value::{Marks, Value, convert};
 
 use crate::builtin::WithBuiltin;
 use crate::catalog::unavailable;

@@ -3,12 +3,12 @@
 use std::fmt;
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{
+use anneal_tf_modules::address::{
     InstanceAddress, InstanceKey, ProviderAddress, ProviderConfigAddress, ResourceMode,
 };
-use anneal_hcl_syntax::Severity;
-use anneal_hcl_value::schema::{FunctionSchema, Schema};
-use anneal_hcl_value::{Path, Value};
+use anneal_tf_syntax::Severity;
+use anneal_tf_value::schema::{FunctionSchema, Schema};
+use anneal_tf_value::{Path, Value};
 
 /// Blocking access to provider plugins. These methods are never called for the built-in provider.
 ///

@@ -3,9 +3,9 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity};
-use anneal_hcl_value::{Error, Value};
 use anneal_mask::SecretSet;
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Severity};
+use anneal_tf_value::{Error, Value};
 
 /// Maximum number of errors, and of warnings, in a run.
 const MAX_DIAGNOSTICS: usize = 100;

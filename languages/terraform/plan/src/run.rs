@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_budget as budget;
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ProviderAddress, ResourceMode};
-use anneal_hcl_eval::Scope;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
-use anneal_hcl_value::Value;
-use anneal_hcl_value::schema::Schema;
+use anneal_tf_eval::Scope;
+use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ProviderAddress, ResourceMode};
+use anneal_tf_syntax::{Diagnostic, Diagnostics};
+use anneal_tf_value::Value;
+use anneal_tf_value::schema::Schema;
 
 use crate::builtin::WithBuiltin;
 use crate::changes::{Action, Plan};

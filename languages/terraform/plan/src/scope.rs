@@ -2,12 +2,12 @@
 
 use std::ops::Range;
 
-use anneal_hcl_config::Repetition;
-use anneal_hcl_config::address::{InstanceKey, ModuleInstance};
-use anneal_hcl_eval::{Memo, ProviderCallError, ProviderFunction, Resolved, Scope};
-use anneal_hcl_functions::Host;
-use anneal_hcl_syntax::{Diagnostic, StepKind, Traversal};
-use anneal_hcl_value::{Marks, Type, Value};
+use anneal_tf_eval::{Memo, ProviderCallError, ProviderFunction, Resolved, Scope};
+use anneal_tf_functions::Host;
+use anneal_tf_modules::Repetition;
+use anneal_tf_modules::address::{InstanceKey, ModuleInstance};
+use anneal_tf_syntax::{Diagnostic, StepKind, Traversal};
+use anneal_tf_value::{Marks, Type, Value};
 
 use crate::expansion::{Item, collect};
 use crate::graph::{Graph, ModuleId, NodeId, ROOT, Referent, unavailable_name};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, Name};
-use anneal_hcl_value::Value;
+use anneal_tf_modules::address::{ConfigResource, InstanceAddress, Name};
+use anneal_tf_value::Value;
 
 use crate::providers::{ProviderInstance, ResourceIdentity};
 

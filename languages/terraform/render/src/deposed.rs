@@ -1,7 +1,7 @@
 //! Decides whether an apply deletes or forgets each deposed object: an old object that an earlier
 //! apply replaced but has not yet deleted.
 
-use anneal_hcl_plan::{Action, DeposedObject, Plan};
+use anneal_tf_plan::{Action, DeposedObject, Plan};
 
 /// Decides what happens to a deposed object, which is an old object that was replaced but not yet
 /// deleted.

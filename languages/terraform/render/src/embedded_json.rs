@@ -1,6 +1,6 @@
 //! Recognizes JSON documents in strings, which plans and states print field by field.
 
-use anneal_hcl_value::{Value, json};
+use anneal_tf_value::{Value, json};
 
 /// Parses `text` if it is a non-empty JSON object or array, so that the string can be shown as a
 /// structured diff.

@@ -17,9 +17,9 @@ mod writer;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use anneal_hcl_config::{InputValues, LANGUAGE_VERSION, Module};
-use anneal_hcl_functions::format_unix_time;
-use anneal_hcl_plan::{Context, Plan, StateObject};
+use anneal_tf_functions::format_unix_time;
+use anneal_tf_modules::{InputValues, LANGUAGE_VERSION, Module};
+use anneal_tf_plan::{Context, Plan, StateObject};
 
 pub use self::diagnostics::{diagnostic, write_validation};
 pub use self::state::write_state;

@@ -3,9 +3,9 @@
 
 use std::io::{self, Write};
 
-use anneal_hcl_config::address::{InstanceAddress, InstanceKey, ModuleInstance};
-use anneal_hcl_plan::{Action, ActionReason, Plan, ResourceChange};
 use anneal_message::Totals;
+use anneal_tf_modules::address::{InstanceAddress, InstanceKey, ModuleInstance};
+use anneal_tf_plan::{Action, ActionReason, Plan, ResourceChange};
 use serde_json::{Map, Value, json};
 
 use crate::{deposed, render};

@@ -15,8 +15,8 @@ mod values;
 
 use std::io::{self, Write};
 
-use anneal_hcl_plan::{Action, CheckKind, CheckStatus, DeposedObject, Plan, ResourceChange};
 use anneal_message::Totals;
+use anneal_tf_plan::{Action, CheckKind, CheckStatus, DeposedObject, Plan, ResourceChange};
 
 pub use self::resource::cause;
 use crate::deposed;

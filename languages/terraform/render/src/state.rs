@@ -5,9 +5,9 @@ mod text;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{InstanceAddress, ProviderAddress};
-use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting, Schema};
-use anneal_hcl_value::{Marks, Step, Value};
+use anneal_tf_modules::address::{InstanceAddress, ProviderAddress};
+use anneal_tf_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting, Schema};
+use anneal_tf_value::{Marks, Step, Value};
 
 pub use self::text::to_text;
 

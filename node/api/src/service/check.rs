@@ -1,6 +1,6 @@
 //! Runs the drift checks that clients request.
 
-use anneal_planner::submitter::find_leftovers;
+use anneal_changes::submitter::find_leftovers;
 use anneal_proto::v1;
 use anneal_runtime::observe::{CheckError, DriftReport, Observer};
 use anneal_statemachine::{

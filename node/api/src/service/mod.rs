@@ -66,8 +66,8 @@ mod webhooks;
 
 use std::{path::PathBuf, sync::Arc};
 
+use anneal_changes::submitter::Submitter;
 use anneal_definition::Frontend;
-use anneal_planner::submitter::Submitter;
 use anneal_proto::v1::{
     access_server::AccessServer, cluster_server::ClusterServer, events_server::EventsServer,
     namespaces_server::NamespacesServer, resources_server::ResourcesServer,

@@ -1,7 +1,7 @@
 //! Validates a request to mark a nested template or group as healthy or unhealthy. The request
 //! applies to every object inside.
 
-use anneal_planner::submitter::ChangeContext;
+use anneal_changes::submitter::ChangeContext;
 use anneal_statemachine::{StateMachine, id::Text, level::Feature};
 use anneal_submission::SubmitError;
 

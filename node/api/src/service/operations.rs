@@ -1,7 +1,7 @@
 //! Heat-compatible operations other than stack updates: snapshots, health marks, recorded checks,
 //! tag filters and deleted stacks.
 
-use anneal_planner::submitter::{ChangeContext, NO_SNAPSHOT};
+use anneal_changes::submitter::{ChangeContext, NO_SNAPSHOT};
 use anneal_proto::v1;
 use anneal_runtime::observe::DriftReport;
 use anneal_statemachine::{

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use anneal_planner::configuration::{RunRecord, StoredStacks};
+use anneal_changes::configuration::{RunRecord, StoredStacks};
 use anneal_proto::v1;
 use anneal_statemachine::{StateMachine, id::StackId};
 use tonic::{Code, Status};

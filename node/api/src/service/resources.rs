@@ -1,6 +1,6 @@
 //! The `Resources` service.
 
-use anneal_planner::preview::preview_import;
+use anneal_changes::preview::preview_import;
 use anneal_proto::v1::{
     self, resolve_request::Verdict, resources_client::ResourcesClient, resources_server::Resources,
 };

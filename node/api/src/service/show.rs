@@ -1,7 +1,7 @@
 //! Reads a single stack, its outputs, or a single resource. Each read starts with the in-memory
 //! state, and then loads the details from storage.
 
-use anneal_planner::{configuration::publication, preview::given_properties};
+use anneal_changes::{configuration::publication, preview::given_properties};
 use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
 use anneal_submission::{

@@ -9,13 +9,13 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use anneal_changes::configuration::publication::{self, PublishedRevision};
 use anneal_definition::{
     ParameterValues,
     source_stack::{
         BACKEND, IMPORTED_STATE, OutputValue, SourceOutput, SourceOutputs, SourceStack, is_record,
     },
 };
-use anneal_planner::configuration::publication::{self, PublishedRevision};
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_statemachine::{
     StateMachine, access::Role, digest::Digest, id::StackId, level::Feature, row::StackRow,

@@ -3,8 +3,8 @@
 
 pub(super) mod reason;
 
+use anneal_changes::configuration::publication;
 use anneal_mask::MASK;
-use anneal_planner::configuration::publication;
 use anneal_proto::{
     stored::v1::{self as stored, publication::Outcome},
     v1,

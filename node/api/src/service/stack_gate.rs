@@ -3,7 +3,7 @@
 //! The gate opens only after a request has been committed. A rejected request must not resume the
 //! work of an earlier change.
 
-use anneal_planner::submitter::{ChangeContext, SubmitOutcome};
+use anneal_changes::submitter::{ChangeContext, SubmitOutcome};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,

@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 
-use anneal_planner::submitter::{ChangeContext, RollbackTarget};
+use anneal_changes::submitter::{ChangeContext, RollbackTarget};
 use anneal_proto::v1::{self, stacks_client::StacksClient, stacks_server::Stacks};
 use anneal_statemachine::{
     command::Change,

@@ -18,7 +18,7 @@ use std::{
     time::Duration,
 };
 
-use anneal_planner::submitter::{SubmitOutcome, preview};
+use anneal_changes::submitter::{SubmitOutcome, preview};
 use anneal_proto::{
     progress::first_result,
     v1::{self, stacks_client::StacksClient, submit_chunk::Chunk},

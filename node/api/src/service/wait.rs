@@ -1,7 +1,7 @@
 //! Determines and formats the reasons why a resource is waiting. Deadlines are shown as remaining
 //! durations, because the state machine's clock means nothing to a user.
 
-use anneal_planner::configuration::publication::blocking_outcome;
+use anneal_changes::configuration::publication::blocking_outcome;
 use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_statemachine::{

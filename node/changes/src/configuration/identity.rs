@@ -2,7 +2,7 @@
 //! another client may have changed before this member plans.
 
 use anneal_definition::source_stack::BACKEND;
-use anneal_plan::Stale;
+use anneal_plan_summary::Stale;
 use anneal_proto::link::{self, LinkTag};
 use anneal_proto::v1;
 use anneal_statemachine::id::Text;

@@ -109,7 +109,7 @@ impl ConfigurationSources<'_> {
             incremental: None,
             repeats: None,
         };
-        if anneal_plan::id_of(&received.document.data) != header.plan_id() {
+        if anneal_plan_summary::id_of(&received.document.data) != header.plan_id() {
             Err("another record")
         } else if planning_host(replica, None, host).is_some() {
             Err("another host")

@@ -95,7 +95,7 @@ pub(super) fn property_changes(
             ..Default::default()
         };
         if let Some((old, new)) = old.zip(new) {
-            anneal_plan::add_hidden_changes(&mut change, old, new);
+            anneal_plan_summary::add_hidden_changes(&mut change, old, new);
         }
         changes.push(change);
     }

@@ -42,8 +42,8 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use anneal_definition::{Lookup, nested::RESOLVER_SUFFIX};
-use anneal_plan::history::{self, REVISION_BYTES};
-use anneal_plan::{Record, Reviewed};
+use anneal_plan_summary::history::{self, REVISION_BYTES};
+use anneal_plan_summary::{Record, Reviewed};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,

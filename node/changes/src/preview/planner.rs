@@ -12,7 +12,7 @@ use std::{
 };
 
 use anneal_definition::{Evaluator, ParameterValues};
-use anneal_plan::MAX_VALUES_BYTES;
+use anneal_plan_summary::MAX_VALUES_BYTES;
 use anneal_provider_core::{ObjectState, Provider, Registry, is_hosted};
 use anneal_resource::{secrets::SecretSet, tokens::TokenCache};
 use anneal_statemachine::{

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anneal_plan::Plan;
+use anneal_plan_summary::Plan;
 use anneal_proto::v1::{self, plan_document::Kind};
 use anneal_statemachine::{
     StateMachine,

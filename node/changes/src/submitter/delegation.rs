@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use anneal_plan::document_parts;
+use anneal_plan_summary::document_parts;
 use anneal_policy::Policy;
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 use anneal_statemachine::{

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use anneal_plan::Plan;
+use anneal_plan_summary::Plan;
 use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
 use anneal_submission::{ReceivedSubmission, SubmitError};

@@ -4,9 +4,8 @@
 
 use std::sync::Arc;
 
-use anneal_configuration::{LateInputs, SharedValues, SharingError};
+use anneal_changes::configuration::StoredStacks;
 use anneal_definition::Limits;
-use anneal_planner::configuration::StoredStacks;
 use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
 use anneal_provider_core::{default_host_dir, sandbox::Run};
 use anneal_runtime::{
@@ -16,6 +15,7 @@ use anneal_runtime::{
 };
 use anneal_statemachine::id::StackId;
 use anneal_store::replica::Replica;
+use anneal_tf_service::{LateInputs, SharedValues, SharingError};
 use bytes::Bytes;
 use tonic::service::RoutesBuilder;
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use anneal_planner::configuration::publication::{has_failed, progress};
+use anneal_changes::configuration::publication::{has_failed, progress};
 use anneal_proto::stored::v1::publication::Outcome;
 use anneal_statemachine::{StateMachine, record::RecordKind};
 use anneal_telemetry::alarms::{Alarms, STATE_LOCK_LEFT};

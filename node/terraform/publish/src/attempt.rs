@@ -2,8 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use anneal_backend::{Backend, Connection, Content, Environment, Lock, Locking};
-use anneal_planner::configuration::publication::{
+use anneal_changes::configuration::publication::{
     Destination, digest, is_destroyed, is_own_lock, lock_attempt_key, progress,
 };
 use anneal_proto::stored::v1::{Publication, publication::Outcome};
@@ -18,6 +17,7 @@ use anneal_statemachine::{
 use anneal_store::replica::Leadership;
 use anneal_submission::{StackReader as _, read_parameters};
 use anneal_telemetry::clock::now_ms;
+use anneal_tf_backend::{Backend, Connection, Content, Environment, Lock, Locking};
 use prost::Message;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -57,8 +57,8 @@ enum Problem {
     Conflict(String),
 }
 
-impl From<anneal_backend::Error> for Problem {
-    fn from(error: anneal_backend::Error) -> Self {
+impl From<anneal_tf_backend::Error> for Problem {
+    fn from(error: anneal_tf_backend::Error) -> Self {
         Self::Failed(error.to_string())
     }
 }
@@ -426,7 +426,7 @@ impl<'a> Attempt<'a> {
             return Err(format!("the import of {name} has not finished"));
         }
         let mut objects = Objects::read(&(self.context.export)(self.stack)?, self.is_destroyed)?;
-        objects.publisher = Some(anneal_backend::Publisher {
+        objects.publisher = Some(anneal_tf_backend::Publisher {
             cluster: self.context.replica.addressee().cluster_id.to_string(),
             namespace: self.row.namespace.to_string(),
             stack: self.row.name.to_string(),

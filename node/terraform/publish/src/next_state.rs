@@ -1,9 +1,9 @@
 //! Decides whether a backend's state may be replaced, and builds its successor. Performs no I/O.
 
-use anneal_planner::configuration::publication::{Destination, digest};
+use anneal_changes::configuration::publication::{Destination, digest};
 use anneal_proto::stored::v1::Publication;
-use anneal_state_export::ExportedConfiguration;
 use anneal_terraform::state_file::StateFile;
+use anneal_tf_state_export::ExportedConfiguration;
 
 /// The objects and outputs to publish.
 pub(crate) struct Objects {
@@ -11,7 +11,7 @@ pub(crate) struct Objects {
     is_destroyed: bool,
     /// Lets another cluster see that the published objects already belong to a stack, and lets a
     /// reader see whether that stack has changed since.
-    pub(crate) publisher: Option<anneal_backend::Publisher>,
+    pub(crate) publisher: Option<anneal_tf_backend::Publisher>,
 }
 
 impl Objects {
@@ -96,7 +96,7 @@ pub(crate) fn previous_state(
             .ok_or_else(|| "the state no longer exists".to_owned());
     }
     // The parser's own message could quote a secret.
-    let state = anneal_backend::State::parse(before.to_vec()).map_err(|error| error.to_string());
+    let state = anneal_tf_backend::State::parse(before.to_vec()).map_err(|error| error.to_string());
     let state = state.and_then(|state| {
         StateFile::read(&state.bytes).map_err(|_| "the state is malformed".to_owned())
     })?;

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use anneal_planner::configuration::publication::{
+use anneal_changes::configuration::publication::{
     blocking_outcome, is_destroyed, progress, settled_version,
 };
 use anneal_proto::stored::v1::publication::Outcome;

@@ -3,18 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_definition::Compiled;
-use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
-use anneal_hcl_plan::{
-    Action, ActionReason, Context, Plan, Refactorings, ResourceChange, StateObject, resource_schema,
-};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Value, json};
-use anneal_planner::configuration::{
+use anneal_changes::configuration::{
     InstanceAction, PlannedInstance, RecordedDrift, StoredInstance,
 };
+use anneal_definition::Compiled;
 use anneal_provider_core::ObjectState;
 use anneal_terraform::{PortableState, RefreshedState};
+use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
+use anneal_tf_plan::{
+    Action, ActionReason, Context, Plan, Refactorings, ResourceChange, StateObject, resource_schema,
+};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::{Value, json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -64,7 +64,7 @@ pub(crate) fn add_unfinished_deletions(
             || refactorings
                 .removed(&block)
                 .is_some_and(|removed| !removed.destroy);
-        let record = anneal_hcl_compile::InstanceRecord::parse(&instance.fragment);
+        let record = anneal_tf_compile::InstanceRecord::parse(&instance.fragment);
         let declared = record.and_then(|record| record.provider_instance());
         let Some(provider) = declared.or_else(|| applied_provider(instance)) else {
             continue;

@@ -5,15 +5,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use anneal_changes::configuration::StoredInstance;
 use anneal_definition::body::TERRAFORM_PROPERTY;
 use anneal_definition::provider::{PLUGIN_KEY, ProviderConfig};
-use anneal_hcl_compile::late::{LATE_KEY, LatePath, LateProvider, pointer, step_name};
-use anneal_hcl_config::address::{InstanceAddress, ProviderAddress};
-use anneal_hcl_plan::{AppliedConfigs, ConfiguredInstance, ProviderInstance};
-use anneal_hcl_value::schema::{Block, Nesting};
-use anneal_hcl_value::{Data, Number, Value, json};
-use anneal_planner::configuration::StoredInstance;
 use anneal_provider_core::Values;
+use anneal_tf_compile::late::{LATE_KEY, LatePath, LateProvider, pointer, step_name};
+use anneal_tf_modules::address::{InstanceAddress, ProviderAddress};
+use anneal_tf_plan::{AppliedConfigs, ConfiguredInstance, ProviderInstance};
+use anneal_tf_value::schema::{Block, Nesting};
+use anneal_tf_value::{Data, Number, Value, json};
 use serde_json::Value as Json;
 
 use crate::stored::{Stored, applied_provider, applied_provider_address};
@@ -150,7 +150,7 @@ fn without(value: &Value, path: &[String]) -> Value {
 /// collections, so any empty collection matches a missing key.
 pub(crate) fn members_equal(object: &Value, stored: &Values, block: Option<&Block>) -> bool {
     let is_known = |name: &String| name.starts_with('$') || object.get(name).is_some();
-    let is_equal = |(name, value): (&anneal_hcl_value::Name, &Value)| {
+    let is_equal = |(name, value): (&anneal_tf_value::Name, &Value)| {
         let nested = block.and_then(|block| block.blocks.get(&**name));
         match (stored.get(&**name), nested) {
             (None, _) if value.is_null() => true,

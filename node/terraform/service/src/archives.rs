@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use anneal_hcl_config::Config;
-use anneal_hcl_config::address::{ConfigResource, ResourceMode};
-use anneal_hcl_plan::{Action, DeferralReason, Plan};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
-use anneal_hcl_value::Value;
+use anneal_tf_modules::Config;
+use anneal_tf_modules::address::{ConfigResource, ResourceMode};
+use anneal_tf_plan::{Action, DeferralReason, Plan};
+use anneal_tf_syntax::{Diagnostic, Diagnostics};
+use anneal_tf_value::Value;
 
 use crate::files::UploadView;
 

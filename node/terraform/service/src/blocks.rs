@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_config::address::ConfigResource;
-use anneal_hcl_plan::{Action, Plan};
-use anneal_planner::configuration::{BlockGraph, PlannedInstance};
+use anneal_changes::configuration::{BlockGraph, PlannedInstance};
+use anneal_tf_modules::address::ConfigResource;
+use anneal_tf_plan::{Action, Plan};
 
 use crate::stored::{Stored, managed_address};
 
@@ -46,7 +46,7 @@ pub(crate) fn graph(
     for instance in &stored.stack.instances {
         if let Some(own) = by_name.get(&instance.name)
             && seen.insert((*own, &instance.fragment))
-            && let Some(record) = anneal_hcl_compile::InstanceRecord::parse(&instance.fragment)
+            && let Some(record) = anneal_tf_compile::InstanceRecord::parse(&instance.fragment)
         {
             let dependencies = record.dependency_blocks();
             edges.extend(dependencies.iter().map(|block| (*own, position(block))));

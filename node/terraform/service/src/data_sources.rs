@@ -4,18 +4,18 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use anneal_changes::configuration::DATA_SOURCES;
 use anneal_definition::{ParameterValues, source_stack::hidden};
-use anneal_hcl_config::address::{InstanceAddress, ProviderAddress, ResourceMode};
-use anneal_hcl_functions::Host;
-use anneal_hcl_host::providers::Plugins;
-use anneal_hcl_plan::{
+use anneal_provider_core::activity::Activity;
+use anneal_tf_functions::Host;
+use anneal_tf_modules::address::{InstanceAddress, ProviderAddress, ResourceMode};
+use anneal_tf_plan::{
     ImportRequest, MoveRequest, Plan, PlanRequest, PlannedObject, ProviderInstance, ProviderObject,
     Providers, ReadRequest, RefreshRequest, Response, UpgradeRequest, ValidateRequest,
 };
-use anneal_hcl_value::schema::{FunctionSchema, Schema};
-use anneal_hcl_value::{Type, Value, json};
-use anneal_planner::configuration::DATA_SOURCES;
-use anneal_provider_core::activity::Activity;
+use anneal_tf_plan_io::providers::Plugins;
+use anneal_tf_value::schema::{FunctionSchema, Schema};
+use anneal_tf_value::{Type, Value, json};
 
 use crate::pin;
 use crate::remote_state::{self, FileSecrets, SourceStacks};

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_config::Config;
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ResourceMode};
-use anneal_hcl_plan::{Action, DeferralReason, Plan, ResourceChange};
-use anneal_hcl_syntax::{AccessorKind, Diagnostic, Expr, StepKind};
+use anneal_tf_modules::Config;
+use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ResourceMode};
+use anneal_tf_plan::{Action, DeferralReason, Plan, ResourceChange};
+use anneal_tf_syntax::{AccessorKind, Diagnostic, Expr, StepKind};
 
 use crate::stored::Stored;
 

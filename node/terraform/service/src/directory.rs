@@ -46,10 +46,10 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-use anneal_hcl_syntax::Diagnostic;
-use anneal_planner::configuration::{ConfigurationRequest, FileId, HOME_PLACEMENT};
+use anneal_changes::configuration::{ConfigurationRequest, FileId, HOME_PLACEMENT};
 use anneal_proto::v1::{self, inventory_entry::Kind};
 use anneal_submission::{SubmitError, Unavailable};
+use anneal_tf_syntax::Diagnostic;
 
 pub use self::cache::Snapshot;
 use self::copies::{Copies, Staged, Upload};

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 
-use anneal_hcl_config::InputValues;
-use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
-use anneal_hcl_plan::{Action, Context, DeposedObject, Plan, StateObject};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::Value;
-use anneal_planner::configuration::{PlannedInstance, StoredStack};
+use anneal_changes::configuration::{PlannedInstance, StoredStack};
 use anneal_proto::v1::{self, plan_document::Kind};
-use anneal_tfplan::{json, messages, render};
+use anneal_tf_modules::InputValues;
+use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
+use anneal_tf_plan::{Action, Context, DeposedObject, Plan, StateObject};
+use anneal_tf_render::{json, messages, render};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::Value;
 
 use crate::stored::{Stored, assign_types, managed_address, mark_attributes};
 

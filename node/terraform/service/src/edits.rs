@@ -8,15 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write as _};
 use std::str::FromStr;
 
-use anneal_hcl_config::address::{InstanceAddress, ResourceMode, Target};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_plan::{RecordedChange, history, id_of};
-use anneal_planner::configuration::{
+use anneal_changes::configuration::{
     BlockGraph, ConfigurationPlan, ConfigurationRequest, InstanceAction, PlannedEdit,
     PlannedInstance, Purpose, StoredInstance, StoredStack,
 };
+use anneal_plan_summary::{RecordedChange, history, id_of};
 use anneal_proto::v1::{self, state_edit::Kind};
 use anneal_submission::SubmitError;
+use anneal_tf_modules::address::{InstanceAddress, ResourceMode, Target};
+use anneal_tf_syntax::Diagnostic;
 use prost::Message as _;
 
 use self::addresses::Objects;

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::hidden;
-use anneal_hcl_config::address::ProviderAddress;
-use anneal_hcl_plan::{Plan, Providers};
 use anneal_provider_core::Sandbox;
+use anneal_tf_modules::address::ProviderAddress;
+use anneal_tf_plan::{Plan, Providers};
 use serde_json::{Map, Value as Json};
 
 use crate::pin::uses_disk;
@@ -109,7 +109,7 @@ fn configures<'a>(
 
 #[cfg(test)]
 mod tests {
-    use anneal_planner::configuration::StoredStack;
+    use anneal_changes::configuration::StoredStack;
 
     use super::*;
 

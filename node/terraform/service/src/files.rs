@@ -6,8 +6,8 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
-use anneal_hcl_functions::{FileError, FileKind, Host};
-use anneal_hcl_host::files::LocalHost;
+use anneal_tf_functions::{FileError, FileKind, Host};
+use anneal_tf_plan_io::files::LocalHost;
 
 pub(crate) use self::upload::UploadView;
 

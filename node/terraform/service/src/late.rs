@@ -1,6 +1,6 @@
 //! Evaluates *late inputs*: ephemeral values, write-only arguments and credentials that expire.
 //! These values are never stored, so they are computed from the stack's source files just before a
-//! provider call. [`anneal_hcl_compile::late`] defines how a stack records which arguments are late
+//! provider call. [`anneal_tf_compile::late`] defines how a stack records which arguments are late
 //! inputs.
 //!
 //! The values exist only in memory, and belong to a single apply. Each ephemeral resource has a
@@ -30,12 +30,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use anneal_changes::configuration::StoredStacks;
 use anneal_definition::Limits;
-use anneal_hcl_config::InputValues;
-use anneal_hcl_host::providers::PluginPool;
-use anneal_planner::configuration::StoredStacks;
 use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
 use anneal_submission::SubmitError;
+use anneal_tf_modules::InputValues;
+use anneal_tf_plan_io::providers::PluginPool;
 
 use self::evaluation::{Evaluation, EvaluationError};
 pub use self::runs::Runs;

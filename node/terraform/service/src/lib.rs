@@ -44,14 +44,14 @@ use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use anneal_hcl_host::providers::PluginPool;
-use anneal_planner::configuration::{
+use anneal_changes::configuration::{
     Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, DirectoryStore,
     StoredStack,
 };
 use anneal_proto::v1;
 use anneal_submission::SubmitError;
 use anneal_terraform::FileAccess;
+use anneal_tf_plan_io::providers::PluginPool;
 
 use crate::directory::WorkingDirectory;
 pub use crate::directory::{Cleanup, Snapshot, WorkingDirectories};

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use anneal_hcl_config::{InputSource, Loaded, ModuleLoader, ModuleLocation, ModuleRequest};
-use anneal_hcl_functions::Host;
-use anneal_hcl_host::sources::Reader;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
 use anneal_proto::v1::{self, variable_source::Kind};
 use anneal_provider_core::Sandbox;
 use anneal_terraform::FileAccess;
+use anneal_tf_functions::Host;
+use anneal_tf_modules::{InputSource, Loaded, ModuleLoader, ModuleLocation, ModuleRequest};
+use anneal_tf_plan_io::sources::Reader;
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Source};
 
 use crate::namespace;
 
@@ -36,7 +36,7 @@ pub(crate) fn load(
         modules: &configuration.modules,
     };
     let workspace = workspace(configuration);
-    anneal_hcl_config::load(&mut loader, &sources, host, workspace, diagnostics)
+    anneal_tf_modules::load(&mut loader, &sources, host, workspace, diagnostics)
 }
 
 fn input_source(source: &v1::VariableSource) -> Result<InputSource, Diagnostic> {
@@ -96,8 +96,8 @@ impl ModuleLoader for Loader<'_> {
 mod tests {
     use std::fs;
 
-    use anneal_hcl_host::files::{LocalHost, Phase};
     use anneal_provider_core::SandboxSettings;
+    use anneal_tf_plan_io::files::{LocalHost, Phase};
 
     use super::*;
 

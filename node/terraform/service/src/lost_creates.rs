@@ -9,12 +9,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use anneal_hcl_compile::InstanceRecord;
-use anneal_hcl_config::address::ResourceMode;
-use anneal_hcl_plan::{Providers, State, StateObject, resource_schema};
-use anneal_hcl_value::Value;
 use anneal_provider_core::{Seals, shown_id};
 use anneal_terraform::CreatedObject;
+use anneal_tf_compile::InstanceRecord;
+use anneal_tf_modules::address::ResourceMode;
+use anneal_tf_plan::{Providers, State, StateObject, resource_schema};
+use anneal_tf_value::Value;
 use bytes::Bytes;
 
 use crate::stored::Stored;

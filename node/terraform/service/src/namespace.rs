@@ -1,11 +1,11 @@
 //! Applies the policy and the secrets of a namespace to a configuration.
 
-use anneal_hcl_config::address::{ResourceAddress, ResourceMode};
-use anneal_hcl_config::{Config, Provisioner, ProvisionerWhen};
-use anneal_hcl_plan::State;
-use anneal_hcl_syntax::{Diagnostic, Span};
 use anneal_policy::{Policy, Violation};
 use anneal_provider_core::Sandbox;
+use anneal_tf_modules::address::{ResourceAddress, ResourceMode};
+use anneal_tf_modules::{Config, Provisioner, ProvisionerWhen};
+use anneal_tf_plan::State;
+use anneal_tf_syntax::{Diagnostic, Span};
 
 /// Returns the namespace secret `TF_VAR_{variable}`, which sets a variable of the root module.
 pub(crate) fn secret<'a>(sandbox: &'a Sandbox, variable: &str) -> Option<&'a str> {

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use anneal_changes::configuration::ConfigurationPlan;
 use anneal_definition::{Compiled, CompiledOutput, KnownValue, Lookup};
-use anneal_hcl_compile::{constant_output, output_references, output_value};
-use anneal_hcl_config::Config;
-use anneal_hcl_plan::Plan;
-use anneal_planner::configuration::ConfigurationPlan;
+use anneal_tf_compile::{constant_output, output_references, output_value};
+use anneal_tf_modules::Config;
+use anneal_tf_plan::Plan;
 use bytes::Bytes;
 
 use crate::stored::Stored;

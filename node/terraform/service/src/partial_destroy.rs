@@ -5,9 +5,9 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use anneal_definition::{Compiled, CompiledOutput, Evaluator as _, KnownValue, Lookup, Reference};
-use anneal_hcl_compile::HclEvaluator;
-use anneal_hcl_config::Config;
-use anneal_hcl_plan::{Action, Plan};
+use anneal_tf_compile::HclEvaluator;
+use anneal_tf_modules::Config;
+use anneal_tf_plan::{Action, Plan};
 
 use crate::stored::{Stored, managed_address};
 

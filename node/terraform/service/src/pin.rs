@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use anneal_hcl_config::Config;
-use anneal_hcl_config::address::{InstanceAddress, ProviderAddress, ResourceMode};
-use anneal_hcl_plan::Plan;
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::Value;
 use anneal_terraform::FileAccess;
+use anneal_tf_modules::Config;
+use anneal_tf_modules::address::{InstanceAddress, ProviderAddress, ResourceMode};
+use anneal_tf_plan::Plan;
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::Value;
 
 /// Maximum length of an argument that is checked for being a path, in bytes.
 const MAX_PATH_BYTES: usize = 1024;

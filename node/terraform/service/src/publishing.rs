@@ -3,12 +3,12 @@
 mod backend;
 mod objects;
 
-use anneal_backend::Backend;
-use anneal_hcl_plan::ResourceChange;
-use anneal_hcl_syntax::Diagnostic;
-use anneal_planner::configuration::ConfigurationRequest;
-use anneal_planner::configuration::publication::{Destination, digest};
+use anneal_changes::configuration::ConfigurationRequest;
+use anneal_changes::configuration::publication::{Destination, digest};
 use anneal_proto::v1::{self, publishing::Mode};
+use anneal_tf_backend::Backend;
+use anneal_tf_plan::ResourceChange;
+use anneal_tf_syntax::Diagnostic;
 
 use self::backend::Check;
 

@@ -1,22 +1,22 @@
 //! Records what a plan was computed from, so that the apply can reproduce and verify the plan.
 //!
 //! A preview returns the encoded `Record`, whose digest is the plan id. The client sends the record
-//! back with the apply request. [`anneal_plan`] decides whether the plan is stale.
+//! back with the apply request. [`anneal_plan_summary`] decides whether the plan is stale.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_hcl_config::{InputValues, Loaded};
-use anneal_hcl_plan::{Plan, ResourceChange};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Name, Value, json};
-use anneal_plan::{Base, RecordedChange, Reviewed, Stale};
-use anneal_planner::configuration::{
+use anneal_changes::configuration::{
     ConfigurationRequest, InstanceAction, PlannedInstance, Purpose, RecordedDrift,
 };
+use anneal_plan_summary::{Base, RecordedChange, Reviewed, Stale};
 use anneal_proto::v1;
 use anneal_submission::SubmitError;
+use anneal_tf_modules::address::InstanceAddress;
+use anneal_tf_modules::{InputValues, Loaded};
+use anneal_tf_plan::{Plan, ResourceChange};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::{Name, Value, json};
 use prost::Message;
 
 use crate::stored::Stored;
@@ -24,11 +24,11 @@ use crate::stored::Stored;
 /// The planner's record of a plan, together with the values that only a configuration needs.
 #[derive(Clone, Default)]
 pub(crate) struct Record {
-    pub(crate) plan: anneal_plan::Record,
+    pub(crate) plan: anneal_plan_summary::Record,
     pub(crate) run: RunRecord,
 }
 
-/// What evaluating the configuration read and generated. Shares its tags with [`anneal_plan::Record`].
+/// What evaluating the configuration read and generated. Shares its tags with [`anneal_plan_summary::Record`].
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RunRecord {
     /// The time of the preview, in seconds since the Unix epoch.
@@ -75,14 +75,14 @@ impl Record {
         let Purpose::Apply { record } = request.purpose else {
             return Ok(None);
         };
-        let plan = anneal_plan::Record::returned(record, request.header.plan_id())?;
+        let plan = anneal_plan_summary::Record::returned(record, request.header.plan_id())?;
         let run = RunRecord::decode(record).map_err(|_| Stale::Corrupt)?;
         Ok(Some(Self { plan, run }))
     }
 
     pub(crate) fn repeated(request: &ConfigurationRequest<'_>) -> Option<Self> {
         Some(Self {
-            plan: anneal_plan::Record::decode(request.repeats?).ok()?,
+            plan: anneal_plan_summary::Record::decode(request.repeats?).ok()?,
             run: RunRecord::decode(request.repeats?).ok()?,
         })
     }
@@ -115,7 +115,7 @@ impl Record {
             is_directory_lost,
             ..RunRecord::default()
         };
-        let plan = anneal_plan::Record::new(base(request));
+        let plan = anneal_plan_summary::Record::new(base(request));
         Self { plan, run }
     }
 

@@ -9,13 +9,13 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use anneal_changes::configuration::StoredInstance;
 use anneal_definition::provider::possible_location_pointers;
-use anneal_hcl_compile::late::LATE_KEY;
-use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
-use anneal_hcl_plan::{Action, Plan, ProviderInstance};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::Value;
-use anneal_planner::configuration::StoredInstance;
+use anneal_tf_compile::late::LATE_KEY;
+use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
+use anneal_tf_plan::{Action, Plan, ProviderInstance};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::Value;
 use serde_json::Value as Json;
 
 use crate::applied::{equals, is_empty_collection};
@@ -201,7 +201,7 @@ fn is_same(new: &Value, old: &Json) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use anneal_hcl_value::{Name, Type};
+    use anneal_tf_value::{Name, Type};
     use serde_json::json;
 
     use super::*;

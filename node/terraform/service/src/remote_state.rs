@@ -9,11 +9,11 @@ mod usage;
 use std::collections::BTreeMap;
 
 use anneal_definition::Compiled;
-use anneal_hcl_config::backend::Backend;
-use anneal_hcl_functions::Host;
-use anneal_hcl_plan::{ReadRequest, Response};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Name, Value};
+use anneal_tf_functions::Host;
+use anneal_tf_modules::backend::Backend;
+use anneal_tf_plan::{ReadRequest, Response};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::{Name, Value};
 
 pub(crate) use self::backends::{HTTP_TYPE, fingerprint, imported_state};
 pub(crate) use self::secrets::FileSecrets;
@@ -74,7 +74,7 @@ fn read_file(
     )?;
     let stored = state_file::read_outputs(&bytes);
     let stored = stored.map_err(|error| format!("{}. {}", error.summary, error.detail))?;
-    if let Ok(state) = anneal_backend::State::parse(bytes.to_vec()) {
+    if let Ok(state) = anneal_tf_backend::State::parse(bytes.to_vec()) {
         backends::reject_frozen(sources.request, &state)?;
     }
     Ok(stored)

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_plan::{Action, Plan, ResourceChange};
-use anneal_hcl_value::{Step, Value, json};
-use anneal_plan::{MASK, MAX_VALUES_BYTES, history};
-use anneal_planner::configuration::{InstanceAction, PlannedInstance};
+use anneal_changes::configuration::{InstanceAction, PlannedInstance};
+use anneal_plan_summary::{MASK, MAX_VALUES_BYTES, history};
 use anneal_proto::v1;
+use anneal_tf_plan::{Action, Plan, ResourceChange};
+use anneal_tf_value::{Step, Value, json};
 
 /// Maximum number of new objects whose values a revision keeps. More would rarely fit.
 const MAX_DESCRIBED_CREATIONS: usize = 500;
@@ -119,7 +119,7 @@ fn entry(planned: &PlannedInstance) -> v1::PreviewResource {
 
 /// Adds the reason for the action and, while `budget` bytes remain, the old and new values.
 fn describe(resource: &mut v1::PreviewResource, change: &ResourceChange, budget: &mut usize) {
-    let cause = change.reason.and_then(anneal_tfplan::render::cause);
+    let cause = change.reason.and_then(anneal_tf_render::render::cause);
     resource.because = cause.unwrap_or_default().to_owned();
     if change.action == Action::ForgetThenCreate {
         let kept = "the old object is retained and will no longer be managed";
@@ -170,7 +170,7 @@ fn property_change(before: &Value, after: &Value, is_secret: bool) -> v1::Proper
     };
     if change.hidden {
         let real = |value| serde_json::from_str(&text(value)).unwrap_or_default();
-        anneal_plan::add_hidden_changes(&mut change, &real(before), &real(after));
+        anneal_plan_summary::add_hidden_changes(&mut change, &real(before), &real(after));
     }
     change
 }

@@ -17,22 +17,22 @@ use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use anneal_definition::budget;
-use anneal_hcl_config::Config;
-use anneal_hcl_config::address::{InstanceAddress, ProviderAddress};
-use anneal_hcl_host::files::{LocalHost, Phase};
-use anneal_hcl_host::providers::{PluginOptions, PluginPool, Plugins, read_lock_file};
-use anneal_hcl_plan::{AppliedConfigs, Context, Options, Plan, Providers, State};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
-use anneal_plan::id_of;
-use anneal_planner::configuration::publication::Destination;
-use anneal_planner::configuration::{
+use anneal_changes::configuration::publication::Destination;
+use anneal_changes::configuration::{
     Attempt, ConfigurationPlan, ConfigurationRequest, PlannedEdit, Purpose, StoredStack,
 };
+use anneal_definition::budget;
+use anneal_plan_summary::id_of;
 use anneal_proto::v1;
 use anneal_provider_core::provider_log::ProviderLog;
 use anneal_submission::SubmitError;
 use anneal_terraform::FileAccess;
+use anneal_tf_modules::Config;
+use anneal_tf_modules::address::{InstanceAddress, ProviderAddress};
+use anneal_tf_plan::{AppliedConfigs, Context, Options, Plan, Providers, State};
+use anneal_tf_plan_io::files::{LocalHost, Phase};
+use anneal_tf_plan_io::providers::{PluginOptions, PluginPool, Plugins, read_lock_file};
+use anneal_tf_syntax::{Diagnostic, Diagnostics, has_errors};
 use serde_json::Value as Json;
 
 use self::changes::Changes;
@@ -183,14 +183,14 @@ impl Run<'_> {
         let (mut plan, mut found) = match &self.import {
             Some((address, id)) => {
                 import::check_vacant(address, &state, stored)?;
-                anneal_hcl_plan::plan_import(context, &options, &state, (address, id))
+                anneal_tf_plan::plan_import(context, &options, &state, (address, id))
             }
-            None => anneal_hcl_plan::plan(context, &options, &state),
+            None => anneal_tf_plan::plan(context, &options, &state),
         };
         if let Some(first) = &plan
             && unfinished_imports::add(&mut state, first, stored)?
         {
-            (plan, found) = anneal_hcl_plan::plan(context, &options, &state);
+            (plan, found) = anneal_tf_plan::plan(context, &options, &state);
         }
         let has_warnings = !found.is_empty();
         diagnostics.extend(found.into_iter().chain(sources.take_warnings()));

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::sameness::{ObjectDescription, Sameness, compare};
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_hcl_plan::{Action, Plan};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
-use anneal_hcl_value::Value;
+use anneal_tf_modules::address::InstanceAddress;
+use anneal_tf_plan::{Action, Plan};
+use anneal_tf_syntax::{Diagnostic, Diagnostics};
+use anneal_tf_value::Value;
 
 /// The stored state of an object. A plan reads no identities.
 struct StoredObject<'a>(&'a Value);

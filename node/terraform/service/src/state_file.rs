@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{
+use anneal_terraform::state_file::{Instance, Output, Provider, Resource, StateFile};
+use anneal_tf_modules::address::{
     ConfigResource, DEFAULT_REGISTRY, InstanceAddress, InstanceKey, ModuleInstance,
     ProviderAddress, ProviderConfigAddress, ResourceAddress, ResourceMode,
 };
-use anneal_hcl_plan::{
+use anneal_tf_plan::{
     Context, ProviderInstance, ResourceIdentity, State, StateObject, resource_schema,
 };
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Marks, Name, Path, Step, Value, json};
-use anneal_terraform::state_file::{Instance, Output, Provider, Resource, StateFile};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::{Marks, Name, Path, Step, Value, json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value as Json;
@@ -234,7 +234,7 @@ fn is_wrapper(part: &Value) -> bool {
     names.map(|name| &**name).eq(["type", "value"])
 }
 
-fn output_value(output: &Output) -> Result<Value, anneal_hcl_value::Error> {
+fn output_value(output: &Output) -> Result<Value, anneal_tf_value::Error> {
     let value = json::decode_typed(output.value.get(), &json::decode_type(&output.kind)?)?;
     Ok(if output.sensitive {
         value.with_marks(Marks::SENSITIVE)

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ResourceMode};
-use anneal_hcl_plan::{Action, ActionReason, Context, Plan, ResourceChange, State};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_proto::v1;
+use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ResourceMode};
+use anneal_tf_plan::{Action, ActionReason, Context, Plan, ResourceChange, State};
+use anneal_tf_syntax::{Diagnostic, Diagnostics};
 
 use crate::state_file;
 use crate::stored::Stored;

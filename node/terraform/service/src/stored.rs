@@ -3,26 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
+use anneal_changes::configuration::{StoredInstance, StoredStack};
 use anneal_definition::body::TERRAFORM_PROPERTY;
 use anneal_definition::provider::{
     DIRECTORY_KEY, PLUGIN_KEY, PREFIX, ProviderConfig, RESERVED_KEYS,
 };
 use anneal_definition::{KnownValue, Lookup, ParameterValues};
-use anneal_hcl_compile::late::{LATE_KEY, LateProvider};
-use anneal_hcl_compile::{InstanceRecord, is_auxiliary, output_value};
-use anneal_hcl_config::address::{
+use anneal_terraform::{PortableState, typed};
+use anneal_tf_compile::late::{LATE_KEY, LateProvider};
+use anneal_tf_compile::{InstanceRecord, is_auxiliary, output_value};
+use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, ProviderConfigAddress, ResourceMode,
 };
-use anneal_hcl_host::providers::StoredPluginBuilds;
-use anneal_hcl_plan::{
+use anneal_tf_plan::{
     Action, Context, Plan, ProviderInstance, Providers, ResourceIdentity, State, StateObject,
     resource_schema,
 };
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::schema::Block;
-use anneal_hcl_value::{Marks, Name, Path, Step, Value, json};
-use anneal_planner::configuration::{StoredInstance, StoredStack};
-use anneal_terraform::{PortableState, typed};
+use anneal_tf_plan_io::providers::StoredPluginBuilds;
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::schema::Block;
+use anneal_tf_value::{Marks, Name, Path, Step, Value, json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value as Json;

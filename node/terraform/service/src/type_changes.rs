@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use anneal_definition::sameness::canonical_type;
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_hcl_plan::{Action, Plan};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
-use anneal_hcl_value::Value;
+use anneal_tf_modules::address::InstanceAddress;
+use anneal_tf_plan::{Action, Plan};
+use anneal_tf_syntax::{Diagnostic, Diagnostics};
+use anneal_tf_value::Value;
 
 /// Returns a warning for each new block that shares a string argument with a removed resource of a
 /// related type, as when `aws_s3_object` succeeds `aws_s3_bucket_object`.

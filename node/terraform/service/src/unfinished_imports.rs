@@ -4,10 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_plan::{Action, Plan, ResourceChange, State, StateObject};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::json;
 use anneal_terraform::PortableState;
+use anneal_tf_plan::{Action, Plan, ResourceChange, State, StateObject};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::json;
 
 use crate::stored::{Stored, decode_object, managed_address};
 

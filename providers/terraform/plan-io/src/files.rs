@@ -5,8 +5,8 @@ use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anneal_hcl_functions::{FileError, FileKind, Host};
 use anneal_terraform::FileAccess;
+use anneal_tf_functions::{FileError, FileKind, Host};
 
 /// Maximum size of a file that a function reads. Lambda packages, which configurations pass to
 /// `filebase64sha256`, take up to 250 MB.

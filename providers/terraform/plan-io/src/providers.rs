@@ -19,17 +19,17 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use anneal_hcl_config::VersionConstraints;
-use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
-use anneal_hcl_plan::{
+use anneal_provider_core::activity::{self, Activity};
+use anneal_terraform::SchemaKind;
+use anneal_tf_modules::VersionConstraints;
+use anneal_tf_modules::address::{ProviderAddress, ResourceMode};
+use anneal_tf_plan::{
     ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderInstance, ProviderObject,
     Providers, ReadRequest, RefreshRequest, Response, UpgradeRequest, ValidateRequest,
 };
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
-use anneal_hcl_value::Value;
-use anneal_hcl_value::schema::{FunctionSchema, Schema};
-use anneal_provider_core::activity::{self, Activity};
-use anneal_terraform::SchemaKind;
+use anneal_tf_syntax::{Diagnostic, Diagnostics};
+use anneal_tf_value::Value;
+use anneal_tf_value::schema::{FunctionSchema, Schema};
 use futures_util::{StreamExt as _, stream};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;

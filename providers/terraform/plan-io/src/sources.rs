@@ -3,9 +3,9 @@
 use std::io::{self, Read};
 use std::path::Path;
 
-use anneal_hcl_config::select_files;
-use anneal_hcl_syntax::{Diagnostic, MAX_SOURCE_BYTES, Source, has_errors, parse_native};
 use anneal_terraform::FileAccess;
+use anneal_tf_modules::select_files;
+use anneal_tf_syntax::{Diagnostic, MAX_SOURCE_BYTES, Source, has_errors, parse_native};
 
 /// Maximum size of all files of a configuration. Syntax trees take many times the size of their
 /// sources, and the largest public modules have less than 1 MiB.

@@ -1,6 +1,6 @@
 //! Converts resource identities between the JSON of a state file and the wire encoding.
 
-use anneal_hcl_value::convert;
+use anneal_tf_value::convert;
 
 use crate::value::{Type, TypeExt as _, Value, ValueExt as _};
 use crate::wire::{IdentitySchema, RawState, ResourceIdentityData, UpgradeResourceIdentityRequest};

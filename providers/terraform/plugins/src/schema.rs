@@ -11,7 +11,7 @@ mod secret;
 
 use std::collections::BTreeMap;
 
-pub use anneal_hcl_value::schema::{
+pub use anneal_tf_value::schema::{
     Attribute, AttributeKind, Block, FunctionSchema, NestedBlock, Nesting, Parameter, Schema,
 };
 

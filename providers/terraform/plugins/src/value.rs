@@ -13,8 +13,8 @@ mod plain;
 mod refinement;
 mod state;
 
-use anneal_hcl_value::json::{decode_type, encode_type};
-pub use anneal_hcl_value::{Data, Entries, Type, Value};
+use anneal_tf_value::json::{decode_type, encode_type};
+pub use anneal_tf_value::{Data, Entries, Type, Value};
 
 use crate::wire::DynamicValue;
 pub(crate) use build::{list_of, map_of, null, set_of, unknown};

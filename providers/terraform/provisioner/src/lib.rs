@@ -1,6 +1,6 @@
 //! Runs Terraform's provisioners: `local-exec`, `remote-exec` and `file`.
 //!
-//! The input is the value of `$terraform.provisioners`, which `anneal-hcl-compile` writes. This
+//! The input is the value of `$terraform.provisioners`, which `anneal-tf-compile` writes. This
 //! crate knows nothing about stacks, provider plugins or the lifecycle of the provisioned object.
 
 mod local;

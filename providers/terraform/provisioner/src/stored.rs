@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use anneal_definition::body::TYPES_ATTRIBUTE;
 use anneal_definition::{EvaluatedOutput, Evaluator, KnownValue, Lookup};
-use anneal_hcl_compile::HclEvaluator;
 use anneal_provider_core::{CommandLog, Failure};
 use anneal_terraform::ProvisionRequest;
+use anneal_tf_compile::HclEvaluator;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

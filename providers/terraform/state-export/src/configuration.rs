@@ -5,13 +5,13 @@ mod dependencies;
 use std::collections::BTreeMap;
 
 use anneal_definition::{KnownValue, Lookup};
-use anneal_hcl_compile::{InstanceRecord, is_auxiliary, output_value};
-use anneal_hcl_config::address::{
-    DEFAULT_REGISTRY, InstanceAddress, InstanceKey, ProviderConfigAddress, ResourceMode,
-};
-use anneal_hcl_value::{Path, Step, json as typed_json};
 use anneal_terraform::PortableState;
 use anneal_terraform::state_file::{Instance, Output, Resource, StateFile, raw};
+use anneal_tf_compile::{InstanceRecord, is_auxiliary, output_value};
+use anneal_tf_modules::address::{
+    DEFAULT_REGISTRY, InstanceAddress, InstanceKey, ProviderConfigAddress, ResourceMode,
+};
+use anneal_tf_value::{Path, Step, json as typed_json};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 

@@ -145,7 +145,7 @@ output "id" { value = terraform_data.first.id }
 fn served(mode: &str) -> Project {
     let mut project = Project::new("");
     let mut variables = project.variables();
-    let log = "info,anneal_planner::configuration=debug";
+    let log = "info,anneal_changes::configuration=debug";
     variables.push(("ANNEAL_INCREMENTAL_PLANS".into(), mode.into()));
     variables.push(("ANNEAL_LOG".into(), log.into()));
     let mut member = MemberProcess::start(Launch {

@@ -9,7 +9,7 @@ use crate::lifecycle::thing;
 
 fn served(mut project: Project) -> Project {
     let mut variables = project.variables();
-    let log = "info,anneal_planner::configuration=debug";
+    let log = "info,anneal_changes::configuration=debug";
     variables.push(("ANNEAL_LOG".into(), log.into()));
     variables.push(("ANNEAL_ENCRYPTION_KEY".into(), "0123456789abcdef".repeat(4)));
     let mut member = MemberProcess::start(Launch {

@@ -82,7 +82,7 @@ pub(super) async fn call_all_as_viewer(fixture: &Fixture, transcript: &mut Trans
         fixture,
         transcript,
     };
-    for pattern in anneal_heat::paths() {
+    for pattern in anneal_heat_api::paths() {
         let short = pattern.replace(STACK_PATH, "S").replace(PROJECT, "P");
         let Some((_, allowed, forbidden)) = ROUTES.iter().find(|(path, ..)| *path == short) else {
             panic!("{pattern} is not covered: add it to `ROUTES`");

@@ -1,7 +1,7 @@
 //! The flags with which a run brings its own credentials to a cluster.
 
 use anneal_client::v1::{self, ClusterCredentials};
-use anneal_tfconfig::passed::{Machine, Passed};
+use anneal_tf_workdir::passed::{Machine, Passed};
 use clap::{Args, ValueEnum};
 
 use crate::context::CliContext;

@@ -1,7 +1,7 @@
 //! Warns about the ways in which the members of a cluster differ from the user's shell.
 
 use anneal_client::v1::PassedNames;
-use anneal_tfconfig::usage::Usage;
+use anneal_tf_workdir::usage::Usage;
 
 use crate::context::CliContext;
 use crate::output;

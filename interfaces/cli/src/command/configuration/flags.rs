@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anneal_client::v1;
-use anneal_tfconfig::run::{VariableOption, add_ephemeral_variables};
+use anneal_tf_workdir::run::{VariableOption, add_ephemeral_variables};
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
 use super::CredentialFlags;
@@ -135,7 +135,7 @@ pub(crate) struct StateFlags {
         num_args = 0..=1,
         require_equals = true,
         default_missing_value = "true",
-        value_parser = anneal_tfconfig::publishing::parse_mode,
+        value_parser = anneal_tf_workdir::publishing::parse_mode,
         help_heading = HEADING
     )]
     pub(crate) publish_state: Option<anneal_client::v1::publishing::Mode>,

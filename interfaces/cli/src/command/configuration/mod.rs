@@ -1,7 +1,7 @@
 //! Commands for directories of Terraform configuration files: `init`, `console` and `output`, and
 //! the helpers with which other commands find the stack of such a directory.
 //!
-//! `anneal_tfconfig` reads the directory.
+//! `anneal_tf_workdir` reads the directory.
 
 mod credentials;
 mod environment;
@@ -11,8 +11,8 @@ mod stack;
 
 use std::path::{Path, PathBuf};
 
-use anneal_tfconfig::identity::{BackendOptions, StackIdentity};
-use anneal_tfconfig::run::{self, Invocation, Prepared, RequestOptions, Status, Task};
+use anneal_tf_workdir::identity::{BackendOptions, StackIdentity};
+use anneal_tf_workdir::run::{self, Invocation, Prepared, RequestOptions, Status, Task};
 use clap::Args;
 
 pub(crate) use self::credentials::CredentialFlags;

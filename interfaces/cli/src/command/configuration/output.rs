@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use anneal_client::{Read, StackName, v1};
-use anneal_tfconfig::origin::{EMPTY_BACKEND_TAG, is_import_tag};
-use anneal_tfconfig::outputs;
+use anneal_tf_workdir::origin::{EMPTY_BACKEND_TAG, is_import_tag};
+use anneal_tf_workdir::outputs;
 use clap::Args;
 
 use super::{PipelineFlags, Variables, find_stack};

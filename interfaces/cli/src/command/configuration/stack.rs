@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anneal_client::{Client, Error, StackName, v1};
-use anneal_tfconfig::identity::{
+use anneal_tf_workdir::identity::{
     Choice, Refusal, Related, Selection, StackIdentity, Storage, conflicting_workspace,
     is_link_tag, state_directory, state_directory_problem,
 };

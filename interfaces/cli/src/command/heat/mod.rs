@@ -1,6 +1,6 @@
 //! `anneal heat`: moves live stacks between a cloud's Heat and Anneal.
 //!
-//! The steps of a move are implemented in `anneal-migration`.
+//! The steps of a move are implemented in `anneal-heat-migration`.
 
 mod projects;
 mod report;
@@ -8,7 +8,7 @@ mod report;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anneal_migration::{Error, Migration, Plan, Progress};
+use anneal_heat_migration::{Error, Migration, Plan, Progress};
 use clap::{Args, Subcommand};
 
 use self::projects::{Project, Target};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anneal_client::Client;
-use anneal_migration::{Cloud, Migration, Plan, stacks_by_project};
+use anneal_heat_migration::{Cloud, Migration, Plan, stacks_by_project};
 use anneal_openstack::Orchestration;
 use async_trait::async_trait;
 use serde_json::Value;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anneal_migration::{Error, Plan, Progress};
+use anneal_heat_migration::{Error, Plan, Progress};
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anneal_client::{Submission, SubmitOptions};
-use anneal_tfconfig::identity::Choice;
+use anneal_tf_workdir::identity::Choice;
 use clap::Args;
 
 use super::edited_deletes;

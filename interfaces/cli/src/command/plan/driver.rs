@@ -98,8 +98,9 @@ impl Driver<'_> {
         let Some(mode) = self.ctx.compatible.filter(|_| !self.confirmation.yes) else {
             return self.confirmation.require(self.session, &question).await;
         };
-        let ask =
-            tokio::task::spawn_blocking(move || anneal_tofu::prompt::approve(mode, &question));
+        let ask = tokio::task::spawn_blocking(move || {
+            anneal_tf_compatible_cli::prompt::approve(mode, &question)
+        });
         let answer = self.session.unless_interrupted(ask).await?;
         answer.unwrap_or_else(|_| Err(Failure::new("cancelled; nothing was changed")))
     }

@@ -14,8 +14,8 @@ use anneal_client::{
     ConfigurationPlan, ConfigurationRequest, PlanOptions, StackName, Submission, SubmitOptions,
     Text, v1,
 };
-use anneal_tfconfig::SAVED_PLAN_MAGIC as MAGIC;
-use anneal_tfconfig::origin::BackendPrecondition;
+use anneal_tf_workdir::SAVED_PLAN_MAGIC as MAGIC;
+use anneal_tf_workdir::origin::BackendPrecondition;
 use bytes::Bytes;
 use prost::Message;
 

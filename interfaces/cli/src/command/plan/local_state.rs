@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use anneal_client::{Client, StackName, v1};
-use anneal_tfconfig::origin::ClusterRecord;
+use anneal_tf_workdir::origin::ClusterRecord;
 
 use super::request::PlanRequest;
 use crate::client_error::failure;

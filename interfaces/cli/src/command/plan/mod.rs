@@ -169,7 +169,7 @@ async fn save_and_print(
 fn print_saved(ctx: &CliContext, stack: &StackName, path: &Path) -> Outcome {
     let mut out = Out::new();
     if let Some(mode) = ctx.compatible {
-        out.text(&anneal_tofu::text::saved_plan(mode, path))?;
+        out.text(&anneal_tf_compatible_cli::text::saved_plan(mode, path))?;
         return out.finish();
     }
     let namespace = match stack.namespace.as_str() {

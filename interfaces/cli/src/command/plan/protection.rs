@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anneal_client::{Client, Error, StackName, Submission, SubmitOptions};
 use anneal_template::Limits;
-use anneal_tfconfig::run::{self, ProtectedBlocks};
+use anneal_tf_workdir::run::{self, ProtectedBlocks};
 use serde_json::Value;
 
 use super::request::{ComputedPlan, PlanRequest};

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anneal_client::{Client, Error, PlanOptions, StackName, Submission, SubmitOptions, v1};
-use anneal_tfconfig::identity::Choice;
+use anneal_tf_workdir::identity::Choice;
 
 use super::driver::{Commit, Driver, Submitted, is_outdated, stale_plan};
 use super::protection::ProtectedResources;

@@ -395,7 +395,7 @@ fn print(ctx: &CliContext, details: v1::ReviewDetails) -> Outcome {
         }
         OutputFormat::Table => {
             let text = review::render(&details);
-            out.text(&anneal_tofu::text::plan(ctx.compatible, &text))?;
+            out.text(&anneal_tf_compatible_cli::text::plan(ctx.compatible, &text))?;
             let step = details.review.as_ref().and_then(review::next_step);
             step.map_or(Ok(()), |step| out.line(&step))?;
         }

@@ -60,7 +60,7 @@ pub(crate) async fn review(
         )));
     } else if !is_json {
         let text = review::render(&details);
-        out.text(&anneal_tofu::text::plan(ctx.compatible, &text))?;
+        out.text(&anneal_tf_compatible_cli::text::plan(ctx.compatible, &text))?;
     } else if details.terraform_json.is_empty() {
         let message = format!(
             "review {id} has no plan in Terraform's JSON format, which is stored only for a \

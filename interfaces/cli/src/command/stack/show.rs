@@ -3,7 +3,7 @@
 use std::path::{self, Path, PathBuf};
 
 use anneal_client::{Client, StackName, v1};
-use anneal_tfstate::export::is_configuration;
+use anneal_tf_state_converter::export::is_configuration;
 use clap::Args;
 
 use super::{ReadArgs, StackArgs, to_tfstate};

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use anneal_client::{Client, Error, Submission, SubmitOptions, Text, v1};
 use anneal_request::MAX_IMPORT_STATE_BYTES;
 use anneal_terraform::state_file::StateFile;
-use anneal_tfconfig::run::Invocation;
-use anneal_tfstate::{Conversion, ConversionOptions, GeneratedTemplate};
+use anneal_tf_state_converter::{Conversion, ConversionOptions, GeneratedTemplate};
+use anneal_tf_workdir::run::Invocation;
 use serde_json::json;
 
 use super::submit::warn;
@@ -330,6 +330,6 @@ async fn preview(
     })
 }
 
-pub(crate) fn conversion_failure(error: anneal_tfstate::Error) -> Failure {
+pub(crate) fn conversion_failure(error: anneal_tf_state_converter::Error) -> Failure {
     Failure::with_hint(error.message, error.hint)
 }

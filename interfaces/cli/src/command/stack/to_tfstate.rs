@@ -6,7 +6,7 @@ use std::path::Path;
 use anneal_atomic_file::{Durability, Options};
 use anneal_client::v1;
 use anneal_terraform::state_file::StateFile;
-use anneal_tfstate::export::{
+use anneal_tf_state_converter::export::{
     ExportedConfiguration, ExportedStack, is_configuration, overwrite_conflict, state,
 };
 use serde_json::Value as Json;

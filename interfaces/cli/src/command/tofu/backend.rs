@@ -3,10 +3,10 @@
 use std::io;
 use std::path::Path;
 
-use anneal_tfconfig::identity::{BackendKeys, FormerStack, Initialized, data_dir};
-use anneal_tfconfig::run;
-use anneal_tofu::command::{ForceUnlock, Init};
-use anneal_tofu::{migration, prompt, text};
+use anneal_tf_compatible_cli::command::{ForceUnlock, Init};
+use anneal_tf_compatible_cli::{migration, prompt, text};
+use anneal_tf_workdir::identity::{BackendKeys, FormerStack, Initialized, data_dir};
+use anneal_tf_workdir::run;
 use tokio::task::block_in_place;
 
 use super::{Tofu, print};

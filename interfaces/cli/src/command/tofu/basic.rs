@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use anneal_tfconfig::{outputs, run};
-use anneal_tofu::command::{Apply, Init, Output, Workspace};
-use anneal_tofu::{plan_file, prompt, text, workspace};
+use anneal_tf_compatible_cli::command::{Apply, Init, Output, Workspace};
+use anneal_tf_compatible_cli::{plan_file, prompt, text, workspace};
+use anneal_tf_workdir::{outputs, run};
 use tokio::task::block_in_place;
 
 use super::{Tofu, print};
@@ -28,7 +28,7 @@ impl Tofu<'_> {
         if !run::is_configuration(Path::new(".")) {
             return print("The directory has no configuration files, so nothing was installed.\n");
         }
-        anneal_tofu::plugin_dirs::remember(&init.plugin_dirs)?;
+        anneal_tf_compatible_cli::plugin_dirs::remember(&init.plugin_dirs)?;
         self.run_native("init", ".", &init.native).await?;
         if init.backend {
             self.select_backend(init).await?;

@@ -1,8 +1,8 @@
 //! `import`, `taint`, `untaint`, `state mv` and `state rm`.
 
 use anneal_client::v1::{StateEdit, state_edit::Kind};
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_tofu::command::{Edit, EditAction};
+use anneal_tf_compatible_cli::command::{Edit, EditAction};
+use anneal_tf_modules::address::InstanceAddress;
 
 use super::{Tofu, print};
 use crate::command::plan::Edited;

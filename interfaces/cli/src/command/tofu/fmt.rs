@@ -2,13 +2,13 @@
 
 use std::io::{self, IsTerminal as _};
 
-use anneal_tofu::command::Fmt;
+use anneal_tf_compatible_cli::command::Fmt;
 
 use crate::exit::{Failure, Outcome};
 use crate::output::{Out, note};
 
 pub(super) fn run(arguments: &Fmt) -> Outcome {
-    let report = anneal_tofu::fmt::run(arguments, io::stdin());
+    let report = anneal_tf_compatible_cli::fmt::run(arguments, io::stdin());
     let mut out = Out::new();
     // Editors and `patch` need the exact bytes.
     if io::stdout().is_terminal() {

@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use anneal_client::Read;
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_tfconfig::run::is_configuration as is_root_module;
-use anneal_tfconfig::run::state::{self, Format, StateFile};
-use anneal_tfconfig::run::{Invocation, modules, providers, state_location};
-use anneal_tfstate::export::{ExportedConfiguration, is_configuration};
-use anneal_tofu::command::{Inspect, Shown};
+use anneal_tf_compatible_cli::command::{Inspect, Shown};
+use anneal_tf_modules::address::InstanceAddress;
+use anneal_tf_state_converter::export::{ExportedConfiguration, is_configuration};
+use anneal_tf_workdir::run::is_configuration as is_root_module;
+use anneal_tf_workdir::run::state::{self, Format, StateFile};
+use anneal_tf_workdir::run::{Invocation, modules, providers, state_location};
 use tokio::task::block_in_place;
 
 use super::{Tofu, print};
@@ -41,7 +41,7 @@ pub(super) async fn run(tofu: &Tofu<'_>, command: Inspect) -> Outcome {
         } => {
             let (file, data_sources) = with_data_sources(tofu).await?.ok_or_else(no_state)?;
             if let Some(found) = address.parse().ok().filter(|it| data_sources.contains(it)) {
-                return print(&anneal_tofu::text::data_source(&found));
+                return print(&anneal_tf_compatible_cli::text::data_source(&found));
             }
             show_state(tofu, &file, Some(&address), show_sensitive)
         }
@@ -93,7 +93,7 @@ async fn show(tofu: &Tofu<'_>, shown: Shown, shows_sensitive: bool) -> Outcome {
         },
         Shown::Plan(path) => path,
     };
-    anneal_tofu::plan_file::check(tofu.mode.program, &path)?;
+    anneal_tf_compatible_cli::plan_file::check(tofu.mode.program, &path)?;
     if shows_sensitive && !is_json {
         let problem = "the text of a saved plan holds no sensitive values; use -json to see them";
         return Err(Failure::Usage(problem.into()));

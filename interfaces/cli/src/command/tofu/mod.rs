@@ -1,4 +1,4 @@
-//! The OpenTofu-compatible command line. `anneal_tofu` parses the arguments, and this module
+//! The OpenTofu-compatible command line. `anneal_tf_compatible_cli` parses the arguments, and this module
 //! translates each command to Anneal's own commands.
 
 mod backend;
@@ -11,11 +11,11 @@ mod stream;
 use std::path::Path;
 
 use anneal_client::StackName;
-use anneal_tfconfig::identity::{Choice, state_directory};
-use anneal_tfconfig::origin::Origin;
-use anneal_tfconfig::run::{is_configuration, state_location};
-use anneal_tofu::command::{EditAction, VariableOption};
-use anneal_tofu::{Command, Invocation, Mode};
+use anneal_tf_compatible_cli::command::{EditAction, VariableOption};
+use anneal_tf_compatible_cli::{Command, Invocation, Mode};
+use anneal_tf_workdir::identity::{Choice, state_directory};
+use anneal_tf_workdir::origin::Origin;
+use anneal_tf_workdir::run::{is_configuration, state_location};
 use clap::CommandFactory as _;
 
 pub(crate) use self::stream::start_stream;
@@ -50,14 +50,17 @@ pub(crate) async fn run(ctx: &CliContext, invocation: Invocation) -> Outcome {
         tofu.ask_for_variables().await?;
     }
     if needs_variables || matches!(invocation.command, Command::Edit(_)) {
-        anneal_tofu::migration::check(mode.program, tofu.backend_digest())?;
+        anneal_tf_compatible_cli::migration::check(mode.program, tofu.backend_digest())?;
     }
     match invocation.command {
-        Command::Help(name) => print(&anneal_tofu::help(mode.program, name.as_deref())),
-        Command::Version => print(&anneal_tofu::version::text(mode)),
+        Command::Help(name) => print(&anneal_tf_compatible_cli::help(
+            mode.program,
+            name.as_deref(),
+        )),
+        Command::Version => print(&anneal_tf_compatible_cli::version::text(mode)),
         Command::Init(init) => tofu.init(&init).await,
         Command::Validate if !is_configuration(Path::new(".")) => {
-            print(anneal_tofu::text::empty_is_valid(mode))
+            print(anneal_tf_compatible_cli::text::empty_is_valid(mode))
         }
         Command::Validate => tofu.run_native("validate", ".", &[]).await,
         Command::Console => tofu.console().await,
@@ -168,7 +171,7 @@ impl Tofu<'_> {
         operation: impl AsyncFnOnce(&Session, &StackName) -> Outcome<T>,
     ) -> Outcome<Option<T>> {
         let ctx = self.ctx;
-        anneal_tofu::migration::check(self.mode.program, self.backend_digest())?;
+        anneal_tf_compatible_cli::migration::check(self.mode.program, self.backend_digest())?;
         let identity = configuration::identify(ctx, Path::new("."), &self.variables)?;
         let absent = || {
             let is_elsewhere = ctx.has_endpoints() || state_directory().is_some();

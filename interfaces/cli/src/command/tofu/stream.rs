@@ -1,6 +1,6 @@
 //! Starts the stream of JSON lines of `plan -json`, `apply -json` and `destroy -json`.
 
-use anneal_tofu::{Command, Invocation};
+use anneal_tf_compatible_cli::{Command, Invocation};
 
 use crate::exit::{Failure, Outcome};
 use crate::output::stream;
@@ -13,7 +13,7 @@ pub(crate) fn start_stream(invocation: &Invocation) -> Outcome {
         _ => return Ok(()),
     };
     stream::enable()?;
-    anneal_tfconfig::run::report_as_json(stream::diagnostic);
+    anneal_tf_workdir::run::report_as_json(stream::diagnostic);
     if flags.iter().any(|flag| flag == "--request-review") {
         return Err(Failure::with_hint(
             "-json cannot be combined with -request-review",

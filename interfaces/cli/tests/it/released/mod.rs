@@ -90,7 +90,11 @@ fn released_compatible_command_lines_are_still_accepted() {
     let environment = |_: &str| None::<OsString>;
     for line in recorded.lines().filter(|line| !line.starts_with('#')) {
         let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-        if let Err(error) = anneal_tofu::parse(anneal_tofu::Program::Tofu, &words, &environment) {
+        if let Err(error) = anneal_tf_compatible_cli::parse(
+            anneal_tf_compatible_cli::Program::Tofu,
+            &words,
+            &environment,
+        ) {
             panic!("no longer accepted: tofu {line}\n{error}");
         }
     }

@@ -121,7 +121,7 @@ impl Migration<'_> {
                 "Heat can only adopt a stack that has a template",
             ));
         }
-        anneal_heat::to_heat_format(&mut export);
+        anneal_heat_api::to_heat_format(&mut export);
         // List the ports that were created for each server's `networks` in its `resource_data`.
         // Otherwise, Heat would not delete these ports with the server. List the other ports too,
         // so that Heat detaches them before it replaces the server.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
-use anneal_migration::Cloud;
+use anneal_heat_migration::Cloud;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 

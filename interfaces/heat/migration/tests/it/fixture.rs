@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anneal_client::{
     Client, Ended, Goal, Read, RequestId, StackName, Submission, SubmitOptions, v1,
 };
-use anneal_migration::{Error, Migration};
+use anneal_heat_migration::{Error, Migration};
 use anneal_node::{Config, Member};
 use anneal_openstack::OpenStackProvider;
 use anneal_provider::{Companion, Registry};
@@ -127,7 +127,7 @@ impl Fixture {
         let stack = StackName::new(name);
         let text = self.client.export_stack(&stack, WITH_SECRETS).await;
         let mut export = serde_json::from_slice(&text.unwrap()).unwrap();
-        anneal_heat::to_heat_format(&mut export);
+        anneal_heat_api::to_heat_format(&mut export);
         export
     }
 

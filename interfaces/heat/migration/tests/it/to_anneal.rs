@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 
-use anneal_migration::Progress;
+use anneal_heat_migration::Progress;
 use serde_json::{Value, json};
 
 use crate::fake_heat::in_project;

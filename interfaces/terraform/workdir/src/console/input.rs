@@ -1,6 +1,6 @@
 //! Joins lines of console input into whole expressions.
 
-use anneal_hcl_syntax::MAX_SOURCE_BYTES;
+use anneal_tf_syntax::MAX_SOURCE_BYTES;
 
 /// An unclosed bracket, string, comment or heredoc in the console input.
 enum Open {
@@ -79,7 +79,7 @@ impl Input {
             (_, [b')' | b']' | b'}', ..]) => self.close(1),
             (_, [b'<', b'<', b'-', marker @ ..] | [b'<', b'<', marker @ ..]) => {
                 let marker = String::from_utf8_lossy(marker);
-                if anneal_hcl_syntax::is_identifier(&marker) {
+                if anneal_tf_syntax::is_identifier(&marker) {
                     self.begin(Open::Heredoc(marker.into_owned()), rest.len())
                 } else {
                     rest.len()

@@ -1,7 +1,7 @@
 //! Determines all settings of a backend, including its credentials, for reading the state.
 
-use anneal_hcl_config::backend_settings;
-use anneal_hcl_value::Value;
+use anneal_tf_modules::backend_settings;
+use anneal_tf_value::Value;
 use serde_json::{Map, Value as Json};
 
 use super::init::{self, Remembered};

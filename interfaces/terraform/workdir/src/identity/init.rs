@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use anneal_atomic_file::Durability;
-use anneal_hcl_config::Module;
-use anneal_hcl_config::backend::Backend;
-use anneal_hcl_eval::evaluate_constant;
-use anneal_hcl_host::sources::Reader;
-use anneal_hcl_syntax::{Body, Diagnostic, Source, parse_expression, parse_file};
-use anneal_hcl_value::{Name, Value, json};
+use anneal_tf_eval::evaluate_constant;
+use anneal_tf_modules::Module;
+use anneal_tf_modules::backend::Backend;
+use anneal_tf_plan_io::sources::Reader;
+use anneal_tf_syntax::{Body, Diagnostic, Source, parse_expression, parse_file};
+use anneal_tf_value::{Name, Value, json};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
@@ -83,7 +83,7 @@ pub(crate) fn remember(
         return Ok(());
     }
     let kind = Backend::of_block(root.backend.as_ref(), "").kind;
-    let is_readable = kind == "local" || anneal_backend::Backend::is_supported(kind);
+    let is_readable = kind == "local" || anneal_tf_backend::Backend::is_supported(kind);
     let (mut settings, mut arguments) = (Settings::new(), Map::new());
     for argument in options.arguments.iter().filter(|text| !text.is_empty()) {
         let is_known = kind == "inmem" || !settings::identifying(kind).is_empty();
@@ -182,7 +182,7 @@ pub(super) fn to_json(value: &Value) -> Option<Json> {
 }
 
 fn constants(body: &Body) -> Value {
-    anneal_hcl_config::backend::settings(body, &mut |_, expr| evaluate_constant(expr).ok())
+    anneal_tf_modules::backend::settings(body, &mut |_, expr| evaluate_constant(expr).ok())
 }
 
 /// Adds the settings that `anneal init` or `terraform init` remembered to `block`, the settings of

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use anneal_hcl_config::backend::{Backend, normalized};
 use anneal_proto::link::NAMED;
+use anneal_tf_modules::backend::{Backend, normalized};
 use serde::{Deserialize, Serialize};
 
 use super::repository::Remote;

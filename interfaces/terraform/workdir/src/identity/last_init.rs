@@ -7,7 +7,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use anneal_atomic_file::Durability;
-use anneal_hcl_syntax::Diagnostic;
+use anneal_tf_syntax::Diagnostic;
 
 use super::read_optional;
 

@@ -3,8 +3,8 @@
 //! An unknown name in `-backend-config` may have been meant to select a state. Ignoring that name
 //! would leave the state of the `backend` block selected, which often belongs to production.
 
-use anneal_backend::Backend;
-use anneal_hcl_syntax::Diagnostic;
+use anneal_tf_backend::Backend;
+use anneal_tf_syntax::Diagnostic;
 
 use super::settings;
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use anneal_hcl_config::backend::{normalized, url_location};
+use anneal_tf_modules::backend::{normalized, url_location};
 
 use super::read_optional;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::backend::url_location;
-use anneal_hcl_value::{Type, Value, convert};
+use anneal_tf_modules::backend::url_location;
+use anneal_tf_value::{Type, Value, convert};
 
 use super::digest;
 

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use anneal_hcl_config::backend::{Backend, normalized, url_location};
-use anneal_hcl_config::{InputValues, Module, backend_settings};
-use anneal_hcl_functions::Host;
-use anneal_hcl_syntax::Diagnostic;
+use anneal_tf_functions::Host;
+use anneal_tf_modules::backend::{Backend, normalized, url_location};
+use anneal_tf_modules::{InputValues, Module, backend_settings};
+use anneal_tf_syntax::Diagnostic;
 use serde_json::Value as Json;
 
 use super::key::{Scope, StackKey};

@@ -1,9 +1,9 @@
 use std::sync::Arc;
 
-use anneal_hcl_config::{InputSource, decode_module, resolve_inputs};
-use anneal_hcl_host::files::{LocalHost, Phase};
-use anneal_hcl_syntax::Source;
 use anneal_proto::v1::Stack;
+use anneal_tf_modules::{InputSource, decode_module, resolve_inputs};
+use anneal_tf_plan_io::files::{LocalHost, Phase};
+use anneal_tf_syntax::Source;
 use tempfile::TempDir;
 
 use super::*;
@@ -43,7 +43,7 @@ impl Checkout {
         fs::write(path, text).unwrap();
     }
 
-    fn root(&self) -> Arc<anneal_hcl_config::Module> {
+    fn root(&self) -> Arc<anneal_tf_modules::Module> {
         let block = self.block.replace(';', "\n");
         let text = format!("terraform {{\n{block}\n}}\nvariable \"env\" {{}}");
         Arc::new(decode_module(

@@ -8,8 +8,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anneal_hcl_config::VersionConstraints;
 use anneal_terraform::install::{Error, ModuleClient};
+use anneal_tf_modules::VersionConstraints;
 use reqwest::Url;
 use semver::Version;
 use tokio::runtime::Handle;

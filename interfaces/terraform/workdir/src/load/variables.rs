@@ -5,10 +5,10 @@ use std::ffi::OsString;
 use std::path::{self, Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use anneal_hcl_config::InputSource;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
+use anneal_tf_modules::InputSource;
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Source};
 
-use anneal_hcl_host::sources::Reader;
+use anneal_tf_plan_io::sources::Reader;
 
 const ENVIRONMENT_PREFIX: &str = "TF_VAR_";
 const DEFAULT_FILES: [&str; 2] = ["terraform.tfvars", "terraform.tfvars.json"];

@@ -3,9 +3,9 @@
 //! A stack's tag names the state that the stack imported, and a published state names its stack.
 //! Neither depends on a checkout, and the record of a deleted stack keeps the tag.
 
-use anneal_backend::{Publisher, State};
 use anneal_proto::link::{FROM_FILE, LinkTag};
 use anneal_proto::v1::{ListStacksRequest, Stack};
+use anneal_tf_backend::{Publisher, State};
 
 use crate::identity::Refusal;
 

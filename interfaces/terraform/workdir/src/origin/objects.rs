@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_backend::State;
-use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
 use anneal_proto::v1::Resource;
 use anneal_terraform::state_file::StateFile;
+use anneal_tf_backend::State;
+use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
 
 /// Maximum number of objects that a message names.
 const MAX_NAMED_OBJECTS: usize = 20;

@@ -2,8 +2,8 @@
 
 mod advice;
 
-use anneal_backend::State;
 use anneal_proto::v1::{ListStacksRequest, Resource, Stack, SubmitHeader, publishing::Mode};
+use anneal_tf_backend::State;
 
 use super::claim::{EMPTY_BACKEND_TAG, ImportTag, ImportableState, is_publisher};
 use super::decision::{

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use anneal_hcl_config::address::ProviderAddress;
-use anneal_hcl_config::{Config, ModuleNode, VersionConstraints};
-use anneal_hcl_host::files::{LocalHost, Phase};
-use anneal_hcl_host::providers::{PluginOptions, Plugins};
-use anneal_hcl_syntax::Diagnostics;
+use anneal_tf_modules::address::ProviderAddress;
+use anneal_tf_modules::{Config, ModuleNode, VersionConstraints};
+use anneal_tf_plan_io::files::{LocalHost, Phase};
+use anneal_tf_plan_io::providers::{PluginOptions, Plugins};
+use anneal_tf_syntax::Diagnostics;
 
 use super::session::{ROOT, Session};
 use super::{Invocation, enter, evaluate, report};
@@ -34,7 +34,7 @@ pub fn graph(invocation: &Invocation) -> Option<String> {
     with_config(invocation, false, |session, config, host| {
         let options = PluginOptions::for_directory(Path::new(ROOT));
         let plugins = Plugins::new(&config.provider_requirements(), &options)?;
-        let blocks = anneal_hcl_plan::dependencies(session.context(config, &plugins, host))?;
+        let blocks = anneal_tf_plan::dependencies(session.context(config, &plugins, host))?;
         let mut text =
             "digraph {\n\tcompound = \"true\"\n\tnewrank = \"true\"\n\tsubgraph \"root\" {\n"
                 .to_owned();
@@ -73,7 +73,7 @@ fn with_config<T: Send>(
         report::print(&diagnostics);
         result
             .ok()
-            .filter(|_| !anneal_hcl_syntax::has_errors(&diagnostics))
+            .filter(|_| !anneal_tf_syntax::has_errors(&diagnostics))
     })
 }
 

@@ -4,14 +4,14 @@
 use std::path::Path;
 use std::{iter, slice};
 
-use anneal_hcl_config::address::{
+use anneal_proto::v1::Stack;
+use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, ModulePath, ResourceAddress, Target,
 };
-use anneal_hcl_config::{Module, decode_module};
-use anneal_hcl_host::files::{LocalHost, Phase};
-use anneal_hcl_host::sources::Reader;
-use anneal_hcl_syntax::{Diagnostics, has_errors};
-use anneal_proto::v1::Stack;
+use anneal_tf_modules::{Module, decode_module};
+use anneal_tf_plan_io::files::{LocalHost, Phase};
+use anneal_tf_plan_io::sources::Reader;
+use anneal_tf_syntax::{Diagnostics, has_errors};
 
 use super::session::Session;
 use super::{Invocation, ROOT, enter, evaluate, report};

@@ -3,13 +3,13 @@
 
 use std::path::PathBuf;
 
-use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
-use anneal_hcl_host::providers::{LOCK_FILE, Plugins, Requirements, lock_hashes};
-use anneal_hcl_plan::resource_schema;
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::json::encode_type;
-use anneal_hcl_value::schema::{Attribute, AttributeKind};
 use anneal_terraform::install::Origin;
+use anneal_tf_modules::address::{ProviderAddress, ResourceMode};
+use anneal_tf_plan::resource_schema;
+use anneal_tf_plan_io::providers::{LOCK_FILE, Plugins, Requirements, lock_hashes};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::json::encode_type;
+use anneal_tf_value::schema::{Attribute, AttributeKind};
 use serde_json::{Map, Value, json};
 
 use super::{Invocation, report, with_requirements};

@@ -3,7 +3,7 @@
 use std::io::{self, BufWriter, StdoutLock, Write};
 use std::sync::OnceLock;
 
-use anneal_hcl_syntax::Diagnostic;
+use anneal_tf_syntax::Diagnostic;
 
 /// Maximum number of errors to print. Warnings have a separate limit of the same size. A single
 /// mistake in a block with `count` is reported for every instance, and could flood the terminal.
@@ -21,7 +21,7 @@ pub(super) fn print(diagnostics: &[Diagnostic]) {
     if let Some(report) = JSON_REPORTER.get() {
         return diagnostics
             .iter()
-            .map(anneal_tfplan::json::diagnostic)
+            .map(anneal_tf_render::json::diagnostic)
             .for_each(report);
     }
     let (errors, warnings): (Vec<_>, Vec<_>) = diagnostics.iter().partition(|it| it.is_error());

@@ -5,13 +5,13 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use anneal_hcl_config::address::{InstanceAddress, Target};
-use anneal_hcl_config::{InputSource, Loaded, encrypts_plans, enforces_encryption};
-use anneal_hcl_host::files::{LocalHost, Phase};
-use anneal_hcl_host::sources::Reader;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source, has_errors, parse_file};
-use anneal_hcl_value::{Value, json};
 use anneal_proto::v1::{self, variable_source::Kind};
+use anneal_tf_modules::address::{InstanceAddress, Target};
+use anneal_tf_modules::{InputSource, Loaded, encrypts_plans, enforces_encryption};
+use anneal_tf_plan_io::files::{LocalHost, Phase};
+use anneal_tf_plan_io::sources::Reader;
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Source, has_errors, parse_file};
+use anneal_tf_value::{Value, json};
 
 use super::session::{ROOT, Session};
 use super::tasks::check;
@@ -128,7 +128,7 @@ fn encryption(loaded: &Loaded) -> Option<&'static str> {
     (has_errors(&errors) || encrypts_plans(&body)).then_some("TF_ENCRYPTION")
 }
 
-fn encryption_variable() -> Option<(anneal_hcl_syntax::Body, Diagnostics)> {
+fn encryption_variable() -> Option<(anneal_tf_syntax::Body, Diagnostics)> {
     let text = setting("TF_ENCRYPTION")?.display().to_string();
     let is_json = text.trim_start().starts_with('{');
     Some(parse_file(&Source::new(

@@ -3,10 +3,10 @@
 use std::env;
 use std::path::Path;
 
-use anneal_hcl_config::{InputSource, resolve_inputs};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Source};
 use anneal_proto::link::LinkTag;
 use anneal_proto::v1::{Configuration, Stack, SubmitHeader, VariableSource, variable_source::Kind};
+use anneal_tf_modules::{InputSource, resolve_inputs};
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Source};
 
 use super::{Invocation, enter, evaluate};
 use crate::identity::{Refusal, workspace_of};

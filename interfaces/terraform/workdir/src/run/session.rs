@@ -5,9 +5,9 @@ use std::path::{self, Path, PathBuf};
 use std::sync::Arc;
 use std::{env, fs, io};
 
-use anneal_hcl_config::{Config, InputValues, Loaded, Module, decode_module, resolve_inputs};
-use anneal_hcl_plan::Context;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors, printable};
+use anneal_tf_modules::{Config, InputValues, Loaded, Module, decode_module, resolve_inputs};
+use anneal_tf_plan::Context;
+use anneal_tf_syntax::{Diagnostic, Diagnostics, has_errors, printable};
 
 use super::{Invocation, report};
 use crate::backend::StateLocation;
@@ -16,9 +16,9 @@ use crate::identity::{
 };
 use crate::install::{self, Installer};
 use crate::load::{self, Inputs, VariableOption};
-use anneal_hcl_host::files::{LocalHost, Phase};
-use anneal_hcl_host::providers::Plugins;
-use anneal_hcl_host::sources::Reader;
+use anneal_tf_plan_io::files::{LocalHost, Phase};
+use anneal_tf_plan_io::providers::Plugins;
+use anneal_tf_plan_io::sources::Reader;
 
 /// Path of the root module's directory. Valid after [`Session::enter`] has made that directory the
 /// working directory.

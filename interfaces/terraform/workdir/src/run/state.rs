@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{
+pub use anneal_terraform::state_file::StateFile;
+use anneal_terraform::state_file::{Instance, Resource};
+use anneal_tf_modules::address::{
     DEFAULT_REGISTRY, InstanceAddress, InstanceKey, ProviderAddress, ProviderConfigAddress,
     ResourceMode, Target,
 };
-use anneal_hcl_host::providers::{Plugins, Requirements};
-use anneal_hcl_plan::{ProviderInstance, StateObject, resource_schema};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
-use anneal_hcl_value::{Marks, Path, Step, Value, json};
-pub use anneal_terraform::state_file::StateFile;
-use anneal_terraform::state_file::{Instance, Resource};
-use anneal_tfplan::state::{Object, State, to_text};
+use anneal_tf_plan::{ProviderInstance, StateObject, resource_schema};
+use anneal_tf_plan_io::providers::{Plugins, Requirements};
+use anneal_tf_render::state::{Object, State, to_text};
+use anneal_tf_syntax::{Diagnostic, Diagnostics};
+use anneal_tf_value::{Marks, Path, Step, Value, json};
 use serde_json::Value as Json;
 
 use super::{Invocation, with_requirements};
@@ -177,8 +177,8 @@ pub(super) fn for_console(
     file: &StateFile,
     required: &Requirements,
     plugins: &Plugins,
-) -> Result<anneal_hcl_plan::State, Diagnostic> {
-    let mut state = anneal_hcl_plan::State::default();
+) -> Result<anneal_tf_plan::State, Diagnostic> {
+    let mut state = anneal_tf_plan::State::default();
     for entry in entries(file).map_err(Diagnostic::error)? {
         let provider = provider(&entry, required)?;
         if entry.instance.deposed.is_some()
@@ -231,7 +231,7 @@ fn write(state: &State, format: Format) -> Result<Vec<u8>, Diagnostics> {
         return Ok(to_text(state, shows_sensitive).into_bytes());
     }
     let mut out = Vec::new();
-    let written = anneal_tfplan::json::write_state(&mut out, state);
+    let written = anneal_tf_render::json::write_state(&mut out, state);
     written.map_err(|error| Diagnostic::error(format!("cannot write the state: {error}")))?;
     Ok(out)
 }

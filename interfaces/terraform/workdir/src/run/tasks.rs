@@ -6,9 +6,9 @@ use std::mem;
 use std::path::Path;
 
 use anneal_budget as budget;
-use anneal_hcl_config::{Config, InputValues};
-use anneal_hcl_plan::{Context, Options};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors, printable};
+use anneal_tf_modules::{Config, InputValues};
+use anneal_tf_plan::{Context, Options};
+use anneal_tf_syntax::{Diagnostic, Diagnostics, has_errors, printable};
 
 use super::session::{ROOT, Session};
 use super::state::{StateFile, for_console};
@@ -16,8 +16,8 @@ use super::{Status, report};
 use crate::console;
 use crate::identity::BackendOptions;
 use crate::identity::INCOMPLETE_BACKEND;
-use anneal_hcl_host::files::{LocalHost, Phase};
-use anneal_hcl_host::providers::{self, LOCK_FILE, PluginOptions, Plugins};
+use anneal_tf_plan_io::files::{LocalHost, Phase};
+use anneal_tf_plan_io::providers::{self, LOCK_FILE, PluginOptions, Plugins};
 
 pub(super) fn init(
     session: &Session<'_>,
@@ -77,7 +77,7 @@ pub(super) fn validate(
     let plugins = plugins(&loaded.config, diagnostics)?;
     plugins.start_all();
     let context = session.context(&loaded.config, &plugins, &host);
-    diagnostics.extend(anneal_hcl_plan::validate(context));
+    diagnostics.extend(anneal_tf_plan::validate(context));
     if json {
         check(diagnostics)?;
     } else {

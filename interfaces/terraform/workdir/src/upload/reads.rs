@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anneal_hcl_functions::{FileError, FileKind, Host, NoHost};
-use anneal_hcl_host::files::{LocalHost, Phase};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Span};
 use anneal_proto::v1::inventory_entry::Kind;
+use anneal_tf_functions::{FileError, FileKind, Host, NoHost};
+use anneal_tf_plan_io::files::{LocalHost, Phase};
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Span};
 
 use super::ignore::{Rules, names_below};
 use super::normalized;

@@ -3,9 +3,9 @@
 
 use std::path::{Path, PathBuf};
 
-use anneal_hcl_config::Config;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, printable};
 use anneal_proto::v1::VariableSource;
+use anneal_tf_modules::Config;
+use anneal_tf_syntax::{Diagnostic, Diagnostics, printable};
 
 use super::normalized;
 use super::walk::{Scope, Selection};

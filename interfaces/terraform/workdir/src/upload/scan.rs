@@ -10,12 +10,12 @@ use std::path::Path;
 use std::rc::Rc;
 
 use anneal_budget as budget;
-use anneal_hcl_config::address::{ModulePath, Name, ResourceAddress, ResourceMode};
-use anneal_hcl_config::{Config, InputValues, Loaded, ModuleCall, ModuleNode, Repetition};
-use anneal_hcl_eval::{ProviderCallError, ProviderFunction, Resolved, Scope, evaluate_with};
-use anneal_hcl_functions::Host;
-use anneal_hcl_syntax::{Diagnostic, Expr, ExprKind, Traversal};
-use anneal_hcl_value::{Type, Value, convert};
+use anneal_tf_eval::{ProviderCallError, ProviderFunction, Resolved, Scope, evaluate_with};
+use anneal_tf_functions::Host;
+use anneal_tf_modules::address::{ModulePath, Name, ResourceAddress, ResourceMode};
+use anneal_tf_modules::{Config, InputValues, Loaded, ModuleCall, ModuleNode, Repetition};
+use anneal_tf_syntax::{Diagnostic, Expr, ExprKind, Traversal};
+use anneal_tf_value::{Type, Value, convert};
 
 use super::ignore::Rules;
 use super::reads::{Argument, RecordingHost, reported};

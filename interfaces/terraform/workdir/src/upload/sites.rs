@@ -1,8 +1,8 @@
 //! Finds the expressions of a module that may read files, without provider schemas.
 
-use anneal_hcl_config::address::{Name, ResourceMode};
-use anneal_hcl_config::{Condition, Module, Provisioner, Repetition, Resource};
-use anneal_hcl_syntax::{Block, Body, Expr, ExprKind};
+use anneal_tf_modules::address::{Name, ResourceMode};
+use anneal_tf_modules::{Condition, Module, Provisioner, Repetition, Resource};
+use anneal_tf_syntax::{Block, Body, Expr, ExprKind};
 
 /// Words in the name of an argument whose value a provider or a provisioner reads from disk, as in
 /// `source_dir`. Schemas do not say which strings are paths.

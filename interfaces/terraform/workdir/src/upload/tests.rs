@@ -1,5 +1,5 @@
-use anneal_hcl_config::MemoryLoader;
-use anneal_hcl_functions::NoHost;
+use anneal_tf_functions::NoHost;
+use anneal_tf_modules::MemoryLoader;
 use v1::inventory_entry::Kind;
 
 use super::*;
@@ -50,7 +50,7 @@ impl Upload {
         std::os::unix::fs::symlink("..", repository.join("out")).unwrap();
         let mut loader = MemoryLoader::new([("main.tf", main), ("child/main.tf", child)]);
         let mut errors = Vec::new();
-        let loaded = anneal_hcl_config::load(&mut loader, &[], &NoHost, "default", &mut errors);
+        let loaded = anneal_tf_modules::load(&mut loader, &[], &NoHost, "default", &mut errors);
         let loaded = loaded.unwrap_or_else(|| panic!("{errors:?}"));
         let root = repository.join("envs/app");
         let layout = Layout::new(&root, &loaded.config, &configuration.modules);

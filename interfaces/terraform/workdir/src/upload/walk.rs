@@ -10,8 +10,8 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{fs, io, num::NonZero, panic::resume_unwind, thread};
 
-use anneal_hcl_syntax::Diagnostic;
 use anneal_proto::v1::inventory_entry::Kind;
+use anneal_tf_syntax::Diagnostic;
 
 pub use self::exclusion::SAVED_PLAN_MAGIC;
 use self::exclusion::{Level, is_saved_plan};

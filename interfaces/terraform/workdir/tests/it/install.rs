@@ -10,7 +10,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use anneal_tfconfig::install::{Installer, Options};
+use anneal_tf_workdir::install::{Installer, Options};
 use axum::{
     Router,
     extract::Request,

@@ -5,14 +5,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{InstanceKey, ModulePath, ProviderAddress, ProviderConfigAddress};
-use anneal_hcl_functions::NoHost;
-use anneal_hcl_host::providers::{PluginOptions, Plugins, Requirements};
-use anneal_hcl_plan::{Context, Options, ProviderInstance, State, StateObject};
-use anneal_hcl_syntax::{Diagnostic, Source};
-use anneal_hcl_value::{Type, Value};
-use anneal_tfconfig::load::VariableOption;
-use anneal_tfplan::json::{write_plan, write_validation};
+use anneal_tf_functions::NoHost;
+use anneal_tf_modules::address::{InstanceKey, ModulePath, ProviderAddress, ProviderConfigAddress};
+use anneal_tf_plan::{Context, Options, ProviderInstance, State, StateObject};
+use anneal_tf_plan_io::providers::{PluginOptions, Plugins, Requirements};
+use anneal_tf_render::json::{write_plan, write_validation};
+use anneal_tf_syntax::{Diagnostic, Source};
+use anneal_tf_value::{Type, Value};
+use anneal_tf_workdir::load::VariableOption;
 use serde_json::json;
 
 use crate::load::{directory, load};
@@ -72,7 +72,7 @@ fn plan_json(size: usize) -> String {
         variables: loaded.inputs.clone(),
         ..Options::default()
     };
-    let (plan, diagnostics) = anneal_hcl_plan::plan(context, &options, &prior_state());
+    let (plan, diagnostics) = anneal_tf_plan::plan(context, &options, &prior_state());
     let plan = plan.unwrap_or_else(|| panic!("{diagnostics:#?}"));
     let mut out = Vec::new();
     write_plan(&mut out, &plan, context, &loaded.inputs).unwrap();

@@ -3,11 +3,11 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use anneal_hcl_config::Loaded;
-use anneal_hcl_functions::NoHost;
-use anneal_hcl_syntax::MAX_SOURCE_BYTES;
-use anneal_tfconfig::install::{Installer, Options};
-use anneal_tfconfig::load::{self, Request, VariableOption};
+use anneal_tf_functions::NoHost;
+use anneal_tf_modules::Loaded;
+use anneal_tf_syntax::MAX_SOURCE_BYTES;
+use anneal_tf_workdir::install::{Installer, Options};
+use anneal_tf_workdir::load::{self, Request, VariableOption};
 use tempfile::TempDir;
 
 pub(crate) fn directory(files: &[(&str, &str)]) -> TempDir {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anneal_definition::value::Value as Plain;
-use anneal_hcl_syntax::{BinaryOp, UnaryOp};
+use anneal_tf_syntax::{BinaryOp, UnaryOp};
 
 use super::{AttributeRef, Hop, MAX_LEVELS, Operation};
 use crate::data::{

@@ -1,7 +1,7 @@
 //! Calls the impure functions with a fixed time and fixed random bytes.
 
-use anneal_hcl_functions::{Error, FileError, FileKind, Host, NoHost, lookup};
-use anneal_hcl_value::Value;
+use anneal_tf_functions::{Error, FileError, FileKind, Host, NoHost, lookup};
+use anneal_tf_value::Value;
 
 /// A `Host` with a fixed time, fixed random bytes and no files, so that calls are repeatable.
 pub(crate) struct FixedEffects {

@@ -7,13 +7,13 @@ mod impure;
 use std::sync::{Arc, LazyLock};
 
 use anneal_definition::{Reference, body};
-use anneal_hcl_eval::{ProviderCallError, ProviderFunction, Resolved, Scope};
-use anneal_hcl_functions::Error;
-use anneal_hcl_syntax::{
+use anneal_tf_eval::{ProviderCallError, ProviderFunction, Resolved, Scope};
+use anneal_tf_functions::Error;
+use anneal_tf_syntax::{
     Accessor, AccessorKind, BinaryOp, Call, Diagnostic, Expr, ExprKind, For, Ident, ObjectItem,
     Source, Span, Traversal, UnaryOp,
 };
-use anneal_hcl_value::{Constraint, Marks, Name, Type, Value, json};
+use anneal_tf_value::{Constraint, Marks, Name, Type, Value, json};
 
 pub(crate) use self::impure::FixedEffects;
 
@@ -290,7 +290,7 @@ impl Machine {
     }
 
     pub(crate) fn run(&self, expr: &Expr) -> Result<Value, String> {
-        anneal_hcl_eval::evaluate(expr, self).map_err(|error| error.summary.into_owned())
+        anneal_tf_eval::evaluate(expr, self).map_err(|error| error.summary.into_owned())
     }
 }
 

@@ -8,13 +8,13 @@ use std::sync::LazyLock;
 
 use anneal_definition::order::dependency_names;
 use anneal_definition::{CompiledResource, Definition, Fragment, Meta};
-use anneal_hcl_config::Condition;
-use anneal_hcl_config::address::{
+use anneal_tf_modules::Condition;
+use anneal_tf_modules::address::{
     InstanceAddress, InstanceKey, ModuleInstance, ModulePath, ProviderAddress,
     ProviderConfigAddress, ResourceAddress, ResourceMode,
 };
-use anneal_hcl_plan::{CheckStatus, ProviderInstance};
-use anneal_hcl_value::{Type, Value};
+use anneal_tf_plan::{CheckStatus, ProviderInstance};
+use anneal_tf_value::{Type, Value};
 
 use super::Compiler;
 use super::dependencies::BARRIER;

@@ -1,8 +1,8 @@
 //! Finds the parts of a provider configuration that need special handling: credentials, and values
 //! that must be evaluated just before each provider call.
 
-use anneal_hcl_value::schema::Block;
-use anneal_hcl_value::{Type, Value};
+use anneal_tf_value::schema::Block;
+use anneal_tf_value::{Type, Value};
 
 use crate::late::{LateProvider, step_name};
 

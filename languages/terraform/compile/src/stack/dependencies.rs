@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::{Reference, budget};
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ModuleInstance, ModulePath};
-use anneal_hcl_config::{Config, Resource};
-use anneal_hcl_plan::Plan;
-use anneal_hcl_syntax::{Diagnostic, Traversal};
+use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ModuleInstance, ModulePath};
+use anneal_tf_modules::{Config, Resource};
+use anneal_tf_plan::Plan;
+use anneal_tf_syntax::{Diagnostic, Traversal};
 use sha2::{Digest, Sha256};
 
 use super::instances::Instance;

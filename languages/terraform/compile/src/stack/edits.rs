@@ -7,9 +7,9 @@ use anneal_definition::{
     Compiled, CompiledOutput, CompiledResource, DriftPolicy, Evaluator as _, Fragment, Limits,
     Lookup, body, budget,
 };
-use anneal_hcl_plan::{Context, Plan, ResourceChange};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Marks, Name, Value};
+use anneal_tf_plan::{Context, Plan, ResourceChange};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::{Marks, Name, Value};
 
 use super::resource::Members;
 use super::{CompileOptions, Compiler, rejection, settings};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use anneal_definition::body;
 use anneal_definition::value::Value as Plain;
-use anneal_hcl_value::{Data, Value};
+use anneal_tf_value::{Data, Value};
 use sha2::{Digest as _, Sha256};
 
 use crate::term::{Kind, Term};

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_hcl_config::Resource;
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ResourceMode};
-use anneal_hcl_plan::{Action, Context, Plan, ProviderInstance, resource_schema};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::schema::Schema;
-use anneal_hcl_value::{Marks, Step, Type, Value};
+use anneal_tf_modules::Resource;
+use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ResourceMode};
+use anneal_tf_plan::{Action, Context, Plan, ProviderInstance, resource_schema};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::schema::Schema;
+use anneal_tf_value::{Marks, Step, Type, Value};
 
 use crate::symbolic::not_planned;
 use crate::term::Term;

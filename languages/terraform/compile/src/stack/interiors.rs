@@ -15,14 +15,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_definition::order::dependency_names;
 use anneal_definition::provider::PREFIX;
 use anneal_definition::{CompiledResource, KnownValue, Lookup, budget};
-use anneal_hcl_config::ModuleNode;
-use anneal_hcl_config::address::{
+use anneal_tf_modules::ModuleNode;
+use anneal_tf_modules::address::{
     AbsResource, ConfigResource, InstanceKey, ModuleInstance, ModulePath,
 };
-use anneal_hcl_plan::{Context, Input, InputName, Interior, Plan, ProviderInstance};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::Value;
-use anneal_hcl_value::schema::{AttributeKind, Block};
+use anneal_tf_plan::{Context, Input, InputName, Interior, Plan, ProviderInstance};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::Value;
+use anneal_tf_value::schema::{AttributeKind, Block};
 
 use super::conditions::{POSTCONDITION, owner};
 use super::dependencies::{BARRIER, shared_module};

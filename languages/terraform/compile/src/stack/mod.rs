@@ -22,11 +22,11 @@ use anneal_definition::{
     Compiled, CompiledResource, FileContent, Head, Limits, Meta, Moved, ParameterValue,
     ParameterValues, body, budget, order,
 };
-use anneal_hcl_config::address::{
+use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, ModuleInstance, ProviderAddress,
 };
-use anneal_hcl_plan::{Action, Context, Plan, ProviderInstance};
-use anneal_hcl_syntax::Diagnostic;
+use anneal_tf_plan::{Action, Context, Plan, ProviderInstance};
+use anneal_tf_syntax::Diagnostic;
 use serde_json::{Value as Json, json};
 
 pub use self::conditions::{condition_provider, is_auxiliary};

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use anneal_definition::value::Value as Plain;
 use anneal_definition::{CompiledOutput, Reference, body};
-use anneal_hcl_config::Output;
-use anneal_hcl_config::address::{InstanceAddress, ModuleInstance, ModulePath};
-use anneal_hcl_plan::Action;
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Name, Step};
+use anneal_tf_modules::Output;
+use anneal_tf_modules::address::{InstanceAddress, ModuleInstance, ModulePath};
+use anneal_tf_plan::Action;
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::{Name, Step};
 
 use super::{Compiler, check_depth, rejection};
 use crate::encode::{FUNCTION, encode_nodes, with_language};

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use anneal_definition::provider::{BUILTIN_PLUGIN, PLUGIN_KEY, PREFIX};
 use anneal_definition::value::{Entries, Value as Plain};
 use anneal_definition::{ParameterValue, ParameterValues, body};
-use anneal_hcl_plan::{Context, Plan, ProviderInstance};
-use anneal_hcl_value::Marks;
+use anneal_tf_plan::{Context, Plan, ProviderInstance};
+use anneal_tf_value::Marks;
 use serde_json::{Map, Value as Json};
 use sha2::{Digest, Sha256};
 

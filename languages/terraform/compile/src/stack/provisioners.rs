@@ -6,7 +6,7 @@
 //! only `inputs`, the attributes of other resources that `body` references. The provisioner
 //! evaluates `body` when it runs.
 //!
-//! **This format is persisted**, and is read by `anneal-provisioner`:
+//! **This format is persisted**, and is read by `anneal-tf-provisioner`:
 //!
 //! ```text
 //! PROVISIONER = {"type", "destroy", "optional", "arguments": BLOCK, "connection"?: BLOCK,
@@ -27,11 +27,11 @@ use std::iter::successors;
 use std::sync::Arc;
 
 use anneal_definition::{Reference, body};
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, InstanceKey, ModuleInstance};
-use anneal_hcl_config::{Config, Connection, OnFailure, Provisioner, ProvisionerWhen, Repetition};
-use anneal_hcl_plan::{Action, ResourceChange, connection_schema, provisioner_schema};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Marks, Name, Type, Value};
+use anneal_tf_modules::address::{ConfigResource, InstanceAddress, InstanceKey, ModuleInstance};
+use anneal_tf_modules::{Config, Connection, OnFailure, Provisioner, ProvisionerWhen, Repetition};
+use anneal_tf_plan::{Action, ResourceChange, connection_schema, provisioner_schema};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::{Marks, Name, Type, Value};
 use serde_json::{Value as Json, json};
 
 use super::instances::{Instance, unknown_object};

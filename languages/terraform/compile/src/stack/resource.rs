@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use anneal_definition::value::Entries;
 use anneal_definition::{CompiledResource, Definition, Fragment, Meta, body, budget};
-use anneal_hcl_config::Resource;
-use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
-use anneal_hcl_plan::ProviderInstance;
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Marks, Name, Value, json};
+use anneal_tf_modules::Resource;
+use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
+use anneal_tf_plan::ProviderInstance;
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::{Marks, Name, Value, json};
 
 use super::instances::Instance;
 use super::{Compiler, check_depth, provisioners, settings};

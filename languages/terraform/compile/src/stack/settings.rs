@@ -1,8 +1,8 @@
 //! Translates `lifecycle` settings.
 
 use anneal_definition::{DeletionPolicy, Meta, ReplacementPolicy, push_pointer};
-use anneal_hcl_config::{IgnoreChanges, Resource};
-use anneal_hcl_syntax::StepKind;
+use anneal_tf_modules::{IgnoreChanges, Resource};
+use anneal_tf_syntax::StepKind;
 
 /// Converts a block's `lifecycle` settings to `Meta`, starting from the stack-wide settings `base`.
 /// `prevents_destroy` is the evaluated `prevent_destroy`.

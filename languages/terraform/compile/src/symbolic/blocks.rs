@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_plan::{argument_constraint, attribute_as_blocks};
-use anneal_hcl_syntax::{Block as SyntaxBlock, Body, Expr};
-use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
-use anneal_hcl_value::{Marks, Name, Type, Value};
+use anneal_tf_plan::{argument_constraint, attribute_as_blocks};
+use anneal_tf_syntax::{Block as SyntaxBlock, Body, Expr};
+use anneal_tf_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
+use anneal_tf_value::{Marks, Name, Type, Value};
 
 use super::iteration::{Row, Shape};
 use super::{Outcome, Site, Symbolic, not_planned};

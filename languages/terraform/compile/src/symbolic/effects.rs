@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_definition::budget;
-use anneal_hcl_syntax::{Body, Call, Diagnostic, Expr, Source, parse_template};
-use anneal_hcl_value::{Name, Value};
+use anneal_tf_syntax::{Body, Call, Diagnostic, Expr, Source, parse_template};
+use anneal_tf_value::{Name, Value};
 use sha2::{Digest, Sha256};
 
 use super::{Interruption, Outcome, Site, Symbolic};

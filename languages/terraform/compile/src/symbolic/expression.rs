@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_eval::{ProviderCallError, ProviderFunction, Resolved, Scope};
-use anneal_hcl_functions::Host;
-use anneal_hcl_syntax::{
+use anneal_tf_eval::{ProviderCallError, ProviderFunction, Resolved, Scope};
+use anneal_tf_functions::Host;
+use anneal_tf_syntax::{
     Accessor, AccessorKind, Call, Diagnostic, Expr, ExprKind, ObjectItem, StepKind, Traversal,
 };
-use anneal_hcl_value::{Marks, Number, Value};
+use anneal_tf_value::{Marks, Number, Value};
 
 use super::{Outcome, Site, Symbolic};
 use crate::operation::{Hop, Operation};
@@ -56,7 +56,7 @@ impl Scope for Constants<'_, '_> {
         arguments: &[Value],
     ) -> Result<Value, ProviderCallError> {
         let (providers, module) = (self.symbolic.context.providers, &self.site.node.module);
-        anneal_hcl_plan::call_provider_function(providers, module, function, arguments)
+        anneal_tf_plan::call_provider_function(providers, module, function, arguments)
     }
 }
 
@@ -142,7 +142,7 @@ impl<'a> Symbolic<'a> {
             site,
             values,
         };
-        Ok(match anneal_hcl_eval::evaluate(expr, &scope) {
+        Ok(match anneal_tf_eval::evaluate(expr, &scope) {
             Ok(value) => value.is_wholly_known().then(|| value.into()),
             Err(error) => {
                 if !error.is_catchable {

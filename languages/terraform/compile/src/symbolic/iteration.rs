@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_syntax::{Diagnostic, For};
-use anneal_hcl_value::{Marks, Name, Type, Value, convert};
+use anneal_tf_syntax::{Diagnostic, For};
+use anneal_tf_value::{Marks, Name, Type, Value, convert};
 
 use super::{Interruption, Outcome, Site, Symbolic};
 use crate::operation::{MAX_LEVELS, Operation};

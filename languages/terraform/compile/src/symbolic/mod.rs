@@ -13,11 +13,11 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::budget;
-use anneal_hcl_config::address::{InstanceAddress, InstanceKey, ModuleInstance};
-use anneal_hcl_config::{Module, ModuleNode};
-use anneal_hcl_plan::{Context, Plan};
-use anneal_hcl_syntax::{Diagnostic, Expr};
-use anneal_hcl_value::{Name, Value};
+use anneal_tf_modules::address::{InstanceAddress, InstanceKey, ModuleInstance};
+use anneal_tf_modules::{Module, ModuleNode};
+use anneal_tf_plan::{Context, Plan};
+use anneal_tf_syntax::{Diagnostic, Expr};
+use anneal_tf_value::{Name, Value};
 
 pub(crate) use self::effects::Effects;
 use self::names::Symbol;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{
+use anneal_tf_modules::address::{
     AbsResource, InstanceKey, ModuleInstance, ResourceAddress, ResourceMode,
 };
-use anneal_hcl_config::{Repetition, Variable};
-use anneal_hcl_plan::{Input, InputName};
-use anneal_hcl_syntax::{StepKind, Traversal};
-use anneal_hcl_value::{Marks, Name, Type, Value};
+use anneal_tf_modules::{Repetition, Variable};
+use anneal_tf_plan::{Input, InputName};
+use anneal_tf_syntax::{StepKind, Traversal};
+use anneal_tf_value::{Marks, Name, Type, Value};
 
 use super::{Outcome, Site, Symbolic, not_planned};
 use crate::late::{VALUE_ATTRIBUTE, VALUE_PREFIX};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::address::{InstanceKey, ModulePath, ResourceAddress};
-use anneal_hcl_syntax::Traversal;
-use anneal_hcl_value::{Marks, Path, Step, Type, Value};
+use anneal_tf_modules::address::{InstanceKey, ModulePath, ResourceAddress};
+use anneal_tf_syntax::Traversal;
+use anneal_tf_value::{Marks, Path, Step, Type, Value};
 
 use super::{Site, Symbolic};
 use crate::operation::AttributeRef;

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use anneal_hcl_functions::{FileError, FileKind, Host};
+use anneal_tf_functions::{FileError, FileKind, Host};
 
 /// A host on which reading a passed file fails, even within `try`.
 pub(super) struct WithoutPassed<'a> {

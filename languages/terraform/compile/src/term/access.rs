@@ -1,7 +1,7 @@
 //! Resolves attribute accesses, indexes, splats and conditionals at compile time, where the
 //! selected part is already known.
 
-use anneal_hcl_value::{Constraint, Step, Type, Value, convert};
+use anneal_tf_value::{Constraint, Step, Type, Value, convert};
 
 use super::{Kind, Term, as_key};
 use crate::operation::{Hop, Operation};

@@ -1,7 +1,7 @@
 //! Type conversion of partially evaluated expressions (`Term`). Collections are converted element
 //! by element, so that each reference in a list remains individually accessible.
 
-use anneal_hcl_value::{Constraint, Step, Type, Value};
+use anneal_tf_value::{Constraint, Step, Type, Value};
 
 use super::{Kind, Term};
 use crate::operation::Operation;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_value::{Step, Type, Value};
+use anneal_tf_value::{Step, Type, Value};
 
 use super::{Kind, Term, as_key};
 use crate::late::is_late_value;

@@ -12,7 +12,7 @@ mod functions;
 use std::{collections::BTreeMap, rc::Rc, sync::Arc};
 
 use anneal_definition::budget;
-use anneal_hcl_value::{Marks, Name, Step, Type, Value, convert};
+use anneal_tf_value::{Marks, Name, Step, Type, Value, convert};
 
 use crate::operation::{AttributeRef, Machine, Obstacle, Operation};
 

@@ -10,14 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_definition::budget;
-use anneal_hcl_config::address::{
+use anneal_tf_modules::address::{
     AbsResource, InstanceAddress, InstanceKey, ModuleInstance, ResourceMode,
 };
-use anneal_hcl_config::{InputValues, ModuleCall, ProviderConfig, Repetition, Variable};
-use anneal_hcl_plan::{Context, Plan};
-use anneal_hcl_syntax::Body;
-use anneal_hcl_value::schema::Block;
-use anneal_hcl_value::{Marks, Name, Type, Value, convert};
+use anneal_tf_modules::{InputValues, ModuleCall, ProviderConfig, Repetition, Variable};
+use anneal_tf_plan::{Context, Plan};
+use anneal_tf_syntax::Body;
+use anneal_tf_value::schema::Block;
+use anneal_tf_value::{Marks, Name, Type, Value, convert};
 
 pub use self::origin::{Origin, Traced};
 use crate::symbolic::{Effects, Site, Symbolic};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anneal_definition::budget;
-use anneal_hcl_value::{Marks, Step, Type, Value, convert, json};
+use anneal_tf_value::{Marks, Step, Type, Value, convert, json};
 
 use super::Tracer;
 use crate::encode::encode_nodes;

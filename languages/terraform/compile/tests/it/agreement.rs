@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use anneal_definition::{Evaluator, KnownValue, Lookup, Reference};
-use anneal_hcl_compile::HclEvaluator;
-use anneal_hcl_plan::{Plan, State};
-use anneal_hcl_value::{Step, Value, json};
+use anneal_tf_compile::HclEvaluator;
+use anneal_tf_plan::{Plan, State};
+use anneal_tf_value::{Step, Value, json};
 use serde_json::Value as Json;
 
 use crate::harness::Setup;

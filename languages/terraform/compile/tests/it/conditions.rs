@@ -1,8 +1,8 @@
 //! Tests conditions that depend on resource attributes. Such a condition compiles to a separate
 //! resource, which performs the check during the apply.
 
-use anneal_hcl_compile::is_auxiliary;
-use anneal_hcl_config::address::InstanceAddress;
+use anneal_tf_compile::is_auxiliary;
+use anneal_tf_modules::address::InstanceAddress;
 use serde_json::json;
 
 use crate::harness::Setup;

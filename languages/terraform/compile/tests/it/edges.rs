@@ -139,7 +139,7 @@ fn large_blocks_depend_on_each_other_through_a_barrier() {
         let [name] = &definition(&compiled, "fake_server.b[7]").depends_on[..] else {
             panic!("the instance must wait for the barrier only");
         };
-        assert!(anneal_hcl_compile::is_auxiliary(name));
+        assert!(anneal_tf_compile::is_auxiliary(name));
         assert_eq!(definition(&compiled, name).depends_on.len(), count);
         assert_eq!(compiled.resources.len(), count + 201);
         name.clone()

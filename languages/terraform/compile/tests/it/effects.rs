@@ -1,9 +1,9 @@
 //! Tests the compilation of templates, file functions, provider functions and impure functions.
 
 use anneal_definition::Compiled;
-use anneal_hcl_compile::{Compilation, CompileOptions, compile};
-use anneal_hcl_functions::{FileError, FileKind, Host, NoHost};
-use anneal_hcl_plan::{Context, State};
+use anneal_tf_compile::{Compilation, CompileOptions, compile};
+use anneal_tf_functions::{FileError, FileKind, Host, NoHost};
+use anneal_tf_plan::{Context, State};
 use serde_json::json;
 
 use crate::harness::Setup;
@@ -76,7 +76,7 @@ fn compile_name(expr: &str, state: &State) -> Compilation {
         host: &Files,
         ..setup.context()
     };
-    let (plan, errors) = anneal_hcl_plan::plan(context, &setup.options, state);
+    let (plan, errors) = anneal_tf_plan::plan(context, &setup.options, state);
     compile(
         context,
         &plan.unwrap_or_else(|| panic!("{errors:?}")),

@@ -15,9 +15,9 @@ mod providers;
 mod stack;
 
 use anneal_definition::{Compiled, Definition, Evaluator, KnownValue, Lookup};
-use anneal_hcl_compile::{Compilation, CompileOptions, HclEvaluator, compile};
-use anneal_hcl_config::address::ProviderAddress;
-use anneal_hcl_plan::{Plan, State};
+use anneal_tf_compile::{Compilation, CompileOptions, HclEvaluator, compile};
+use anneal_tf_modules::address::ProviderAddress;
+use anneal_tf_plan::{Plan, State};
 use serde_json::{Value as Json, json};
 
 use crate::harness::Setup;

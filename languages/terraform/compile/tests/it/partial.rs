@@ -1,7 +1,7 @@
 //! Plans that defer or do not target some blocks.
 
-use anneal_hcl_compile::{Compilation, CompileOptions};
-use anneal_hcl_plan::State;
+use anneal_tf_compile::{Compilation, CompileOptions};
+use anneal_tf_plan::State;
 
 use crate::harness::Setup;
 use crate::{compile_plan, compiled, names, options};

@@ -2,8 +2,8 @@
 
 use anneal_definition::Compiled;
 use anneal_definition::provider::ProviderConfig;
-use anneal_hcl_compile::compile_destroy;
-use anneal_hcl_compile::late::{LATE_KEY, LateProvider};
+use anneal_tf_compile::compile_destroy;
+use anneal_tf_compile::late::{LATE_KEY, LateProvider};
 use serde_json::{Value as Json, json};
 
 use crate::harness::Setup;

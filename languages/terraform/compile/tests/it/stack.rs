@@ -1,9 +1,9 @@
 //! The stored form of a stack, and its settings.
 
 use anneal_definition::{EvaluateError, Evaluator, ReplacementPolicy, head_language};
-use anneal_hcl_compile::{CompileOptions, HclEvaluator, InstanceRecord, is_hcl_body, output_value};
-use anneal_hcl_plan::State;
-use anneal_hcl_value::Value;
+use anneal_tf_compile::{CompileOptions, HclEvaluator, InstanceRecord, is_hcl_body, output_value};
+use anneal_tf_plan::State;
+use anneal_tf_value::Value;
 use serde_json::json;
 
 use crate::harness::{Setup, render};
@@ -146,7 +146,7 @@ fn dynamic_attributes_and_outputs_keep_their_types() {
     assert!(is_hcl_body(body));
     let value = output_value(body, &attributes).unwrap();
     let expected = json!(["object", { "constant": ["map", "number"], "read": set }]);
-    assert_eq!(anneal_hcl_value::json::encode_type(value.ty()), expected);
+    assert_eq!(anneal_tf_value::json::encode_type(value.ty()), expected);
     assert!(value.marks().sensitive);
     assert_eq!(
         HclEvaluator

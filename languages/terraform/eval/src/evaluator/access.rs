@@ -1,8 +1,8 @@
 //! References, attributes, indexes and splats.
 
 use anneal_budget as budget;
-use anneal_hcl_syntax::{Accessor, AccessorKind, Expr, Span, StepKind, Traversal};
-use anneal_hcl_value::{Error, Refinement, Type, Value, ops};
+use anneal_tf_syntax::{Accessor, AccessorKind, Expr, Span, StepKind, Traversal};
+use anneal_tf_value::{Error, Refinement, Type, Value, ops};
 
 use super::reuse::Part;
 use super::{Context, Evaluation, Evaluator, within_limits};

@@ -1,9 +1,9 @@
 //! Function calls, including `try` and `can`.
 
 use anneal_budget as budget;
-use anneal_hcl_functions::{self as functions, ErrorKind, Function};
-use anneal_hcl_syntax::{Call, Diagnostic, Expr, Span, closest};
-use anneal_hcl_value::{Type, Value};
+use anneal_tf_functions::{self as functions, ErrorKind, Function};
+use anneal_tf_syntax::{Call, Diagnostic, Expr, Span, closest};
+use anneal_tf_value::{Type, Value};
 
 use super::render::TemplateSource;
 use super::{Context, Evaluation, Evaluator, Fatal};

@@ -2,8 +2,8 @@
 
 use std::cmp::Ordering;
 
-use anneal_hcl_syntax::{Diagnostic, Expr, Span};
-use anneal_hcl_value::{Bound, Refinement, Type, Value, convert_arm, unify};
+use anneal_tf_syntax::{Diagnostic, Expr, Span};
+use anneal_tf_value::{Bound, Refinement, Type, Value, convert_arm, unify};
 
 use super::{Evaluation, Evaluator, Isolated};
 

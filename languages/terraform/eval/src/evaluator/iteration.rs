@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_syntax::{Diagnostic, Expr, For, Span, quote};
-use anneal_hcl_value::{MAX_SIZE, Marks, Name, Type, Value};
+use anneal_tf_syntax::{Diagnostic, Expr, For, Span, quote};
+use anneal_tf_value::{MAX_SIZE, Marks, Name, Type, Value};
 
 use super::{Evaluation, Evaluator, convert_required, within_limits};
 

@@ -1,9 +1,9 @@
 //! Unary and binary operators.
 
 use anneal_budget as budget;
-use anneal_hcl_syntax::{BinaryOp, Expr, Span, UnaryOp};
-use anneal_hcl_value::ops::{self, Arithmetic, Comparison};
-use anneal_hcl_value::{Error, Type, Value, convert};
+use anneal_tf_syntax::{BinaryOp, Expr, Span, UnaryOp};
+use anneal_tf_value::ops::{self, Arithmetic, Comparison};
+use anneal_tf_value::{Error, Type, Value, convert};
 
 use super::{Evaluation, Evaluator, Isolated};
 

@@ -3,9 +3,9 @@
 use std::sync::LazyLock;
 
 use anneal_budget as budget;
-use anneal_hcl_functions::{self as functions, Function, Param};
-use anneal_hcl_syntax::{Call, Diagnostic, Expr, Source, Span, is_identifier, parse_template};
-use anneal_hcl_value::{Type, Value};
+use anneal_tf_functions::{self as functions, Function, Param};
+use anneal_tf_syntax::{Call, Diagnostic, Expr, Source, Span, is_identifier, parse_template};
+use anneal_tf_value::{Type, Value};
 
 use super::access::missing_variable;
 use super::{Context, Evaluation, Evaluator, Fatal, Isolated};

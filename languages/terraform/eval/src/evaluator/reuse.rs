@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use anneal_budget as budget;
-use anneal_hcl_syntax::{Accessor, AccessorKind, Expr, Traversal};
-use anneal_hcl_value::Value;
+use anneal_tf_syntax::{Accessor, AccessorKind, Expr, Traversal};
+use anneal_tf_value::Value;
 
 use super::{Context, Evaluation, Evaluator};
 use crate::memo::Entry;

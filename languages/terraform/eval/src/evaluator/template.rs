@@ -1,8 +1,8 @@
 //! String templates.
 
 use anneal_budget as budget;
-use anneal_hcl_syntax::{Diagnostic, Expr, ExprKind, Span};
-use anneal_hcl_value::{Marks, Refinement, Type, Value};
+use anneal_tf_syntax::{Diagnostic, Expr, ExprKind, Span};
+use anneal_tf_value::{Marks, Refinement, Type, Value};
 
 use super::{Evaluation, Evaluator};
 

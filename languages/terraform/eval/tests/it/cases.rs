@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_eval::{
+use anneal_tf_eval::{
     Memo, Resolved, Scope, evaluate_constant, evaluate_for_console, type_constraint,
 };
-use anneal_hcl_syntax::{Diagnostic, Source, Traversal, parse_expression, parse_native};
-use anneal_hcl_value::{Marks, Value};
+use anneal_tf_syntax::{Diagnostic, Source, Traversal, parse_expression, parse_native};
+use anneal_tf_value::{Marks, Value};
 
 const PLACEHOLDERS: [(&str, &str); 3] = [
     ("(known after apply)", "<?>"),

@@ -1,6 +1,6 @@
 //! Tests type constraints by comparing with results recorded from OpenTofu 1.11.5.
 
-use anneal_hcl_eval::{evaluate, format_type, format_value, type_constraint};
+use anneal_tf_eval::{evaluate, format_type, format_value, type_constraint};
 
 use crate::cases::Operands;
 use crate::parse;

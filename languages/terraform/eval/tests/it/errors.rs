@@ -59,7 +59,7 @@ fn undeclared_names_are_never_hidden() {
         "true ? 1 : var.x",
         "false && var.x",
     ] {
-        let error = anneal_hcl_eval::evaluate(&crate::parse(input), &scope).unwrap_err();
+        let error = anneal_tf_eval::evaluate(&crate::parse(input), &scope).unwrap_err();
         assert_eq!(error.summary, "undeclared: var.x", "{input}");
     }
     for unreached in ["try(1, var.x)", "[for x in [] : var.x]"] {

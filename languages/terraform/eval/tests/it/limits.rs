@@ -1,7 +1,7 @@
 //! Limits on steps, memory and depth.
 
 use anneal_budget::{Budget, Limits};
-use anneal_hcl_syntax::{MAX_DEPTH, Source, parse_expression};
+use anneal_tf_syntax::{MAX_DEPTH, Source, parse_expression};
 
 use crate::console;
 

@@ -9,8 +9,8 @@ mod scope;
 mod templates;
 mod types;
 
-use anneal_hcl_eval::{Scope, evaluate_for_console};
-use anneal_hcl_syntax::{Diagnostic, Expr, Source, parse_expression};
+use anneal_tf_eval::{Scope, evaluate_for_console};
+use anneal_tf_syntax::{Diagnostic, Expr, Source, parse_expression};
 
 fn parse(text: &str) -> Expr {
     parse_expression(&Source::new("test.tf", text)).unwrap()

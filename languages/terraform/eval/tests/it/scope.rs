@@ -1,12 +1,12 @@
 //! The contract between the evaluator and a `Scope`.
 
 use anneal_budget::{Budget, Limits};
-use anneal_hcl_eval::{
+use anneal_tf_eval::{
     Memo, ProviderCallError, ProviderFunction, Resolved, Scope, evaluate_constant, evaluate_with,
 };
-use anneal_hcl_functions::Error;
-use anneal_hcl_syntax::{Diagnostic, Source, Traversal, parse_json};
-use anneal_hcl_value::{Marks, Value};
+use anneal_tf_functions::Error;
+use anneal_tf_syntax::{Diagnostic, Source, Traversal, parse_json};
+use anneal_tf_value::{Marks, Value};
 
 use crate::{console_in, parse};
 

@@ -1,8 +1,8 @@
 //! `templatefile`, on a fake file system.
 
-use anneal_hcl_eval::EmptyScope;
-use anneal_hcl_functions::{FileError, FileKind, Host, NoHost};
-use anneal_hcl_syntax::Diagnostic;
+use anneal_tf_eval::EmptyScope;
+use anneal_tf_functions::{FileError, FileKind, Host, NoHost};
+use anneal_tf_syntax::Diagnostic;
 
 use crate::console_in;
 

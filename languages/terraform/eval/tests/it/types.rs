@@ -1,8 +1,8 @@
 //! Type expressions.
 
-use anneal_hcl_eval::{evaluate_constant, type_constraint};
-use anneal_hcl_syntax::{Source, parse_json};
-use anneal_hcl_value::{Type, json};
+use anneal_tf_eval::{evaluate_constant, type_constraint};
+use anneal_tf_syntax::{Source, parse_json};
+use anneal_tf_value::{Type, json};
 
 use crate::parse;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Entries, Marks, Name, Type, Value, convert};
+use anneal_tf_value::{Entries, Marks, Name, Type, Value, convert};
 
 use super::{candidate, element_of, list_of, list_or_tuple, require_list_or_tuple};
 use crate::call::Call;

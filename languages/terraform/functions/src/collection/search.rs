@@ -1,7 +1,7 @@
 //! Functions that measure a collection, or select or test its elements.
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Bound, Type, Value, convert};
+use anneal_tf_value::{Bound, Type, Value, convert};
 use unicode_segmentation::UnicodeSegmentation;
 
 use super::{

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Marks, Type, Value, convert};
+use anneal_tf_value::{Marks, Type, Value, convert};
 
 use super::{
     element_of, first_type, list_of, list_or_tuple, require_any, require_list_or_tuple,

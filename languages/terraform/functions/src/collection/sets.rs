@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anneal_budget as budget;
-use anneal_hcl_value::{MAX_SIZE, Marks, Type, Value, convert};
+use anneal_tf_value::{MAX_SIZE, Marks, Type, Value, convert};
 
 use super::{element_of, list_or_tuple, mixed_types, require_sequence, settled, unify_all};
 use crate::call::Call;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Entries, Type, Value, convert};
+use anneal_tf_value::{Entries, Type, Value, convert};
 use libyaml_safer::EventData;
 
 use super::parse::for_each_event;

@@ -1,7 +1,7 @@
 //! Writes YAML in block style, with the layout of OpenTofu's `yamlencode`.
 
 use anneal_budget as budget;
-use anneal_hcl_value::{Data, Entries, Value};
+use anneal_tf_value::{Data, Entries, Value};
 
 use crate::error::Result;
 use crate::output;

@@ -7,7 +7,7 @@
 //! This module ensures that such input never reaches the parser.
 
 use anneal_budget as budget;
-use anneal_hcl_value::MAX_DEPTH;
+use anneal_tf_value::MAX_DEPTH;
 use libyaml_safer::{Event, EventData, Parser, ScalarStyle};
 
 use crate::error::{Error, ErrorKind, Result};

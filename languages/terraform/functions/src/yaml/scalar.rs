@@ -1,6 +1,6 @@
 //! Decides the type of a YAML scalar. The rules mix YAML 1.1 (`yes`, dates) and 1.2 (`0o17`).
 
-use anneal_hcl_value::{Number, Type, Value, convert};
+use anneal_tf_value::{Number, Type, Value, convert};
 use libyaml_safer::ScalarStyle;
 
 use crate::bytes::from_base64;

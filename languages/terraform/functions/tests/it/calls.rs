@@ -1,7 +1,7 @@
 //! Tests the argument validation common to all functions, and calls with unknown arguments.
 
-use anneal_hcl_functions::{ErrorKind, lookup};
-use anneal_hcl_value::{Marks, Type, Value};
+use anneal_tf_functions::{ErrorKind, lookup};
+use anneal_tf_value::{Marks, Type, Value};
 
 use crate::support::call;
 

@@ -1,7 +1,7 @@
 //! Tests of the functions that use files, the time or randomness through the `Host` trait.
 
-use anneal_hcl_functions::{FileError, FileKind, Host};
-use anneal_hcl_value::{Type, Value};
+use anneal_tf_functions::{FileError, FileKind, Host};
+use anneal_tf_value::{Type, Value};
 
 use crate::support::{call, check_recorded, evaluate};
 

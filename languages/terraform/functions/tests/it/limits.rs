@@ -2,8 +2,8 @@
 //! time.
 
 use anneal_budget::{Budget, Limits};
-use anneal_hcl_functions::ErrorKind;
-use anneal_hcl_value::Value;
+use anneal_tf_functions::ErrorKind;
+use anneal_tf_value::Value;
 
 use crate::support::call;
 

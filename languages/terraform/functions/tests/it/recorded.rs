@@ -1,7 +1,7 @@
 //! Compares the pure functions with answers recorded from OpenTofu.
 
-use anneal_hcl_functions::{NoHost, names};
-use anneal_hcl_value::Value;
+use anneal_tf_functions::{NoHost, names};
+use anneal_tf_value::Value;
 
 use crate::support::{call, check_recorded};
 

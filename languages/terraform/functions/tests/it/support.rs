@@ -1,7 +1,7 @@
 //! Helpers that call functions by name.
 
-use anneal_hcl_functions::{Host, NoHost, Result, lookup};
-use anneal_hcl_value::{Value, json};
+use anneal_tf_functions::{Host, NoHost, Result, lookup};
+use anneal_tf_value::{Value, json};
 
 pub(crate) fn call(name: &str, args: &[Value]) -> Result<Value> {
     call_on(&NoHost, name, args)

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-use anneal_hcl_syntax::{Source, StepKind, Traversal, parse_traversal};
-use anneal_hcl_value::{Number, to_nfc};
+use anneal_tf_syntax::{Source, StepKind, Traversal, parse_traversal};
+use anneal_tf_value::{Number, to_nfc};
 
 use super::{
     AbsResource, InstanceAddress, InstanceKey, ModuleInstance, ModuleStep, Name,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_syntax::Expr;
+use anneal_tf_syntax::Expr;
 
 use super::{Config, ModuleNode};
 use crate::address::{LocalProvider, ModulePath, Name, ProviderAddress, ProviderConfigAddress};

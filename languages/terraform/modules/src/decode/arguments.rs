@@ -1,8 +1,8 @@
 //! Decodes the constant arguments and the nested blocks that several block types share.
 
-use anneal_hcl_eval::evaluate_constant;
-use anneal_hcl_syntax::{Attribute, Block, Body, Content, Expr, Ident, is_identifier};
-use anneal_hcl_value::{Type, Value, convert};
+use anneal_tf_eval::evaluate_constant;
+use anneal_tf_syntax::{Attribute, Block, Body, Content, Expr, Ident, is_identifier};
+use anneal_tf_value::{Type, Value, convert};
 
 use super::Decoder;
 use crate::address::Name;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_syntax::{Block, Expr};
+use anneal_tf_syntax::{Block, Expr};
 
 use super::Decoder;
 use crate::module::{ModuleCall, PassedProvider};

@@ -1,6 +1,6 @@
 //! Decodes `language` blocks, and checks a module's constraints on the version of OpenTofu.
 
-use anneal_hcl_syntax::{Block, Diagnostic, Diagnostics, Expr};
+use anneal_tf_syntax::{Block, Diagnostic, Diagnostics, Expr};
 use semver::Version;
 
 use super::{Decoder, files};

@@ -1,6 +1,6 @@
 //! Decodes the `lifecycle` block of a resource.
 
-use anneal_hcl_syntax::{Attribute, Block, Content, Expr, ExprKind, StepKind, Traversal};
+use anneal_tf_syntax::{Attribute, Block, Content, Expr, ExprKind, StepKind, Traversal};
 
 use super::Decoder;
 use crate::address::ResourceMode;

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fmt::Display;
 
-use anneal_hcl_syntax::{Block, Diagnostic, Diagnostics, Source, Span, has_errors, parse_file};
+use anneal_tf_syntax::{Block, Diagnostic, Diagnostics, Source, Span, has_errors, parse_file};
 
 pub use files::select_files;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_eval::evaluate_constant;
-use anneal_hcl_syntax::{Block, Body, Content, Span};
+use anneal_tf_eval::evaluate_constant;
+use anneal_tf_syntax::{Block, Body, Content, Span};
 
 use super::Decoder;
 

@@ -1,7 +1,7 @@
 //! Decodes `provider` blocks and the entries of `required_providers`.
 
-use anneal_hcl_syntax::{Attribute, Block, Expr, Ident, ObjectItem, unsupported};
-use anneal_hcl_value::Type;
+use anneal_tf_syntax::{Attribute, Block, Expr, Ident, ObjectItem, unsupported};
+use anneal_tf_value::Type;
 
 use super::Decoder;
 use crate::address::{LocalProvider, Name, ProviderAddress, check_provider_name};

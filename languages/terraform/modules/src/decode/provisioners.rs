@@ -1,6 +1,6 @@
 //! Decodes `provisioner` and `connection` blocks.
 
-use anneal_hcl_syntax::{Block, Body, Content, Expr};
+use anneal_tf_syntax::{Block, Body, Content, Expr};
 
 use super::Decoder;
 use crate::module::{Connection, OnFailure, Provisioner, ProvisionerWhen};

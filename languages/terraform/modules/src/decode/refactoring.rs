@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_eval::evaluate_constant;
-use anneal_hcl_syntax::{Block, Content, Expr};
+use anneal_tf_eval::evaluate_constant;
+use anneal_tf_syntax::{Block, Content, Expr};
 
 use super::Decoder;
 use super::references::segments;

@@ -1,6 +1,6 @@
 //! Decodes arguments that are written as references or keywords, and are not evaluated.
 
-use anneal_hcl_syntax::{
+use anneal_tf_syntax::{
     AccessorKind, Content, Expr, ExprKind, Ident, Source, StepKind, Traversal, parse_traversal,
 };
 

@@ -1,6 +1,6 @@
 //! Decodes `resource`, `data`, `ephemeral` and `check` blocks.
 
-use anneal_hcl_syntax::Block;
+use anneal_tf_syntax::Block;
 
 use super::Decoder;
 use crate::address::{ResourceAddress, ResourceMode};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_eval::evaluate_constant;
-use anneal_hcl_syntax::{Attribute, Block, Content};
+use anneal_tf_eval::evaluate_constant;
+use anneal_tf_syntax::{Attribute, Block, Content};
 
 use super::Decoder;
 use crate::module::{Module, ProviderMeta, encrypts_plans, enforces_encryption};

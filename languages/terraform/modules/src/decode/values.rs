@@ -1,8 +1,8 @@
 //! Decodes `variable`, `locals` and `output` blocks.
 
-use anneal_hcl_eval::{evaluate_constant, type_constraint};
-use anneal_hcl_syntax::{Block, Content, Expr, Traversal};
-use anneal_hcl_value::Value;
+use anneal_tf_eval::{evaluate_constant, type_constraint};
+use anneal_tf_syntax::{Block, Content, Expr, Traversal};
+use anneal_tf_value::Value;
 
 use super::Decoder;
 use crate::module::{Local, Module, Output, Variable};

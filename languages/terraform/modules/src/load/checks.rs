@@ -1,6 +1,6 @@
 //! Checks that involve several modules: the arguments of calls, and provider references.
 
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Span, closest};
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Span, closest};
 
 use crate::config::{Config, ModuleNode};
 use crate::module::{ModuleCall, PassedProvider, ProviderRef, Repetition};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_syntax::{Diagnostic, Source};
+use anneal_tf_syntax::{Diagnostic, Source};
 
 use crate::address::ModulePath;
 use crate::decode::select_files;

@@ -7,9 +7,9 @@ mod static_values;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use anneal_hcl_functions::Host;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
-use anneal_hcl_value::Value;
+use anneal_tf_functions::Host;
+use anneal_tf_syntax::{Diagnostic, Diagnostics, has_errors};
+use anneal_tf_value::Value;
 
 pub use loader::{MemoryLoader, ModuleLoader, ModuleLocation, ModuleRequest};
 use static_values::StaticValues;

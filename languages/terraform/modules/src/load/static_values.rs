@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_eval::{Resolved, Scope, evaluate};
-use anneal_hcl_functions::Host;
-use anneal_hcl_syntax::{Diagnostic, Expr, Traversal};
-use anneal_hcl_value::{Type, Value, convert};
+use anneal_tf_eval::{Resolved, Scope, evaluate};
+use anneal_tf_functions::Host;
+use anneal_tf_syntax::{Diagnostic, Expr, Traversal};
+use anneal_tf_value::{Type, Value, convert};
 
 use crate::address::Name;
 use crate::config::ModuleNode;

@@ -10,7 +10,7 @@ mod values;
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_syntax::{Attribute, Block, Expr, Source, Span, Traversal};
+use anneal_tf_syntax::{Attribute, Block, Expr, Source, Span, Traversal};
 
 pub use provider::{PassedProvider, ProviderConfig, ProviderMeta, ProviderRef, RequiredProvider};
 pub use refactoring::{Import, ImportTarget, Moved, Removed};
@@ -54,21 +54,21 @@ pub struct Module {
 }
 
 /// Returns whether the body of an `encryption` block has a `plan` block.
-pub fn encrypts_plans(encryption: &anneal_hcl_syntax::Body) -> bool {
+pub fn encrypts_plans(encryption: &anneal_tf_syntax::Body) -> bool {
     let content = encryption.content(|name| (name == "plan").then_some(0), &mut Vec::new());
     content.blocks_of("plan").next().is_some()
 }
 
 /// Returns whether the body of an `encryption` block has `state { enforced = true }`. A value that is
 /// not a constant counts as true.
-pub fn enforces_encryption(encryption: &anneal_hcl_syntax::Body) -> bool {
+pub fn enforces_encryption(encryption: &anneal_tf_syntax::Body) -> bool {
     let content = encryption.content(|name| (name == "state").then_some(0), &mut Vec::new());
     content.blocks_of("state").any(|state| {
         let content = state
             .body
             .content(|name| (name == "fallback").then_some(0), &mut Vec::new());
         content.attribute("enforced").is_some_and(|enforced| {
-            let value = anneal_hcl_eval::evaluate_constant(&enforced.expr).ok();
+            let value = anneal_tf_eval::evaluate_constant(&enforced.expr).ok();
             value
                 .is_none_or(|value| value.as_bool() == Some(true) || value.as_str() == Some("true"))
         })

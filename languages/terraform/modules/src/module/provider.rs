@@ -1,6 +1,6 @@
 //! Declarations of providers, and references to their configurations.
 
-use anneal_hcl_syntax::{Body, Expr, Span};
+use anneal_tf_syntax::{Body, Expr, Span};
 
 use crate::address::{LocalProvider, Name, ProviderAddress};
 use crate::version::VersionConstraints;

@@ -1,6 +1,6 @@
 //! `moved`, `import` and `removed` blocks. Their addresses are relative to the declaring module.
 
-use anneal_hcl_syntax::{Expr, Span};
+use anneal_tf_syntax::{Expr, Span};
 
 use super::{ProviderRef, Provisioner};
 use crate::address::{ConfigResource, Name, ResourceAddress, Target};

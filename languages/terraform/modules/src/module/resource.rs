@@ -1,8 +1,8 @@
 //! `resource`, `data` and `ephemeral` blocks.
 
-use anneal_hcl_eval::evaluate_constant;
-use anneal_hcl_syntax::{Body, Expr, Span, StepKind, Traversal};
-use anneal_hcl_value::{Type, convert};
+use anneal_tf_eval::evaluate_constant;
+use anneal_tf_syntax::{Body, Expr, Span, StepKind, Traversal};
+use anneal_tf_value::{Type, convert};
 
 use super::{Condition, ProviderRef, Repetition};
 use crate::address::{LocalProvider, Name, ResourceAddress};

@@ -1,7 +1,7 @@
 //! Variables, locals and outputs.
 
-use anneal_hcl_syntax::{Expr, Span, Traversal};
-use anneal_hcl_value::{Constraint, Error, Marks, Value};
+use anneal_tf_syntax::{Expr, Span, Traversal};
+use anneal_tf_value::{Constraint, Error, Marks, Value};
 
 use super::Condition;
 use crate::address::Name;

@@ -1,5 +1,5 @@
-use anneal_hcl_config::VersionConstraints;
-use anneal_hcl_config::address::{
+use anneal_tf_modules::VersionConstraints;
+use anneal_tf_modules::address::{
     InstanceAddress, InstanceKey, ProviderAddress, ProviderConfigAddress, Target,
 };
 

@@ -1,6 +1,6 @@
-use anneal_hcl_config::InputSource;
-use anneal_hcl_syntax::Source;
-use anneal_hcl_value::json::encode;
+use anneal_tf_modules::InputSource;
+use anneal_tf_syntax::Source;
+use anneal_tf_value::json::encode;
 
 use crate::{errors, flag, load, render, try_load};
 

@@ -7,15 +7,15 @@ mod newer;
 mod providers;
 mod static_errors;
 
-use anneal_hcl_config::{InputSource, Loaded, MemoryLoader};
-use anneal_hcl_functions::NoHost;
-use anneal_hcl_syntax::Diagnostics;
+use anneal_tf_functions::NoHost;
+use anneal_tf_modules::{InputSource, Loaded, MemoryLoader};
+use anneal_tf_syntax::Diagnostics;
 
 fn try_load(files: &[(&str, &str)], sources: &[InputSource]) -> (Option<Loaded>, Diagnostics) {
     let mut loader = MemoryLoader::new(files.iter().copied());
     let mut diagnostics = Diagnostics::new();
     let loaded =
-        anneal_hcl_config::load(&mut loader, sources, &NoHost, "default", &mut diagnostics);
+        anneal_tf_modules::load(&mut loader, sources, &NoHost, "default", &mut diagnostics);
     (loaded, diagnostics)
 }
 

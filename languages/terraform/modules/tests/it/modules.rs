@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
-use anneal_hcl_config::{Config, IgnoreChanges, Repetition};
-use anneal_hcl_value::json::encode;
+use anneal_tf_modules::{Config, IgnoreChanges, Repetition};
+use anneal_tf_value::json::encode;
 
 use crate::{errors, flag, load, render, try_load};
 

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_syntax::{
+use anneal_tf_syntax::{
     Block as SyntaxBlock, Body, Diagnostic, Diagnostics, Expr, ExprKind, Ident, Span, unsupported,
 };
-use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
-use anneal_hcl_value::{AttributeConstraint, Constraint, Name, Type, Value};
+use anneal_tf_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting};
+use anneal_tf_value::{AttributeConstraint, Constraint, Name, Type, Value};
 
 use super::{Argument, BlockSource, Blocks, Dynamic, Member, Template};
 use crate::builtin::optional;

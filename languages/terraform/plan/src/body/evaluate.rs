@@ -1,10 +1,10 @@
 //! Evaluates a `Template` (a block body matched with its schema), and expands its `dynamic` blocks.
 
 use anneal_budget as budget;
-use anneal_hcl_eval::{Scope, evaluate_with};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Expr, Span};
-use anneal_hcl_value::schema::Nesting;
-use anneal_hcl_value::{Entries, Marks, Name, Type, Value, convert};
+use anneal_tf_eval::{Scope, evaluate_with};
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Expr, Span};
+use anneal_tf_value::schema::Nesting;
+use anneal_tf_value::{Entries, Marks, Name, Type, Value, convert};
 
 use super::{Argument, BlockSource, Blocks, Dynamic, Member, Template};
 use crate::report::explain;

@@ -6,9 +6,9 @@
 mod compile;
 mod evaluate;
 
-use anneal_hcl_syntax::{Expr, Span, Traversal};
-use anneal_hcl_value::schema::Nesting;
-use anneal_hcl_value::{Constraint, Name, Path, Step, Type, Value};
+use anneal_tf_syntax::{Expr, Span, Traversal};
+use anneal_tf_value::schema::Nesting;
+use anneal_tf_value::{Constraint, Name, Path, Step, Type, Value};
 pub use compile::{argument_constraint, attribute_as_blocks};
 pub(crate) use evaluate::{Storage, charge_traversal};
 

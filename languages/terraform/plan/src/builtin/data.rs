@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use anneal_hcl_value::{Marks, Name, Path, Step, Type, Value};
+use anneal_tf_value::{Marks, Name, Path, Step, Type, Value};
 
 use crate::providers::{
     ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderObject, Response,

@@ -1,10 +1,10 @@
 //! The functions of the built-in provider, which convert between values and HCL source.
 
 use anneal_budget as budget;
-use anneal_hcl_eval::evaluate_constant;
-use anneal_hcl_syntax::{Source, is_identifier, parse_native, quote};
-use anneal_hcl_value::schema::{FunctionSchema, Parameter};
-use anneal_hcl_value::{Data, Entries, Type, Value};
+use anneal_tf_eval::evaluate_constant;
+use anneal_tf_syntax::{Source, is_identifier, parse_native, quote};
+use anneal_tf_value::schema::{FunctionSchema, Parameter};
+use anneal_tf_value::{Data, Entries, Type, Value};
 
 const INDENT: &str = "  ";
 

@@ -6,9 +6,9 @@ mod schemas;
 
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
-use anneal_hcl_value::Value;
-use anneal_hcl_value::schema::{FunctionSchema, Schema};
+use anneal_tf_modules::address::{ProviderAddress, ResourceMode};
+use anneal_tf_value::Value;
+use anneal_tf_value::schema::{FunctionSchema, Schema};
 pub(crate) use data::mark_outputs;
 pub(crate) use schemas::optional;
 pub use schemas::{connection_schema, provisioner_schema};

@@ -1,8 +1,8 @@
 //! The schemas of the built-in resource types and provisioners.
 
-use anneal_hcl_config::address::ResourceMode;
-use anneal_hcl_value::Type;
-use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, Schema};
+use anneal_tf_modules::address::ResourceMode;
+use anneal_tf_value::Type;
+use anneal_tf_value::schema::{Attribute, AttributeKind, Block, Schema};
 
 const CONNECTION_STRINGS: [&str; 25] = [
     "agent_identity",

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_budget as budget;
-use anneal_hcl_config::address::{ConfigResource, Target};
+use anneal_tf_modules::address::{ConfigResource, Target};
 
 use super::{Graph, NodeId, ROOT, ResourceNode};
 

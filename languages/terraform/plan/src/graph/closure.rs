@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_config::address::{ModulePath, ResourceMode};
-use anneal_hcl_syntax::{Expr, Traversal};
-use anneal_hcl_value::Name;
+use anneal_tf_modules::address::{ModulePath, ResourceMode};
+use anneal_tf_syntax::{Expr, Traversal};
+use anneal_tf_value::Name;
 
 use super::{Graph, ModuleId, NodeId, NodeKind, ROOT, Referent, ResourceNode};
 use crate::body::Template;

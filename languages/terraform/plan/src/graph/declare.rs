@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::address::ProviderConfigAddress;
-use anneal_hcl_config::{ModuleCall, ModuleNode, ProviderConfig, Resource};
-use anneal_hcl_eval::EmptyScope;
-use anneal_hcl_syntax::{Body, Diagnostic, Diagnostics, Span};
-use anneal_hcl_value::Value;
-use anneal_hcl_value::schema::Block;
+use anneal_tf_eval::EmptyScope;
+use anneal_tf_modules::address::ProviderConfigAddress;
+use anneal_tf_modules::{ModuleCall, ModuleNode, ProviderConfig, Resource};
+use anneal_tf_syntax::{Body, Diagnostic, Diagnostics, Span};
+use anneal_tf_value::Value;
+use anneal_tf_value::schema::Block;
 
 use super::{
     Graph, ModuleId, ModuleSymbols, Node, NodeId, NodeKind, ProviderBody, ProviderNode, ROOT,

@@ -1,9 +1,9 @@
 //! Finds the graph nodes that an incremental plan may skip, which form the
 //! [interior](crate::interior) of each module.
 
-use anneal_hcl_functions::read_text;
-use anneal_hcl_syntax::{Call, Expr, ExprKind, Source, parse_template};
-use anneal_hcl_value::Value;
+use anneal_tf_functions::read_text;
+use anneal_tf_syntax::{Call, Expr, ExprKind, Source, parse_template};
+use anneal_tf_value::Value;
 
 use super::{Graph, ModuleId, Node, NodeId, NodeKind, ROOT, ResourceNode};
 

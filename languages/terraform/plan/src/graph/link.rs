@@ -1,9 +1,9 @@
 //! Derives the edges of the graph from references, and checks the references.
 
-use anneal_hcl_config::address::ResourceMode;
-use anneal_hcl_config::{Condition, IgnoreChanges, Import, Repetition, Variable};
-use anneal_hcl_syntax::{Diagnostic, Expr, StepKind, Traversal};
-use anneal_hcl_value::schema::Attribute;
+use anneal_tf_modules::address::ResourceMode;
+use anneal_tf_modules::{Condition, IgnoreChanges, Import, Repetition, Variable};
+use anneal_tf_syntax::{Diagnostic, Expr, StepKind, Traversal};
+use anneal_tf_value::schema::Attribute;
 
 use super::reference::check_steps;
 use super::{

@@ -14,12 +14,12 @@ mod reference;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use anneal_hcl_config::address::{ConfigResource, ProviderConfigAddress, ResourceMode};
-use anneal_hcl_config::{
+use anneal_tf_modules::address::{ConfigResource, ProviderConfigAddress, ResourceMode};
+use anneal_tf_modules::{
     Check, Import, Local, ModuleCall, ModuleNode, Output, ProviderConfig, Resource, Variable,
 };
-use anneal_hcl_syntax::Expr;
-use anneal_hcl_value::Value;
+use anneal_tf_syntax::Expr;
+use anneal_tf_value::Value;
 pub(crate) use interior::Role;
 pub(crate) use reference::{Referent, unavailable_name};
 

@@ -1,6 +1,6 @@
 //! Orders the nodes, and reports cycles.
 
-use anneal_hcl_syntax::{Diagnostic, Span};
+use anneal_tf_syntax::{Diagnostic, Span};
 
 use super::{Graph, NodeId, NodeKind, Stage};
 use crate::report::Report;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::Repetition;
-use anneal_hcl_config::address::{ResourceAddress, ResourceMode};
-use anneal_hcl_syntax::{Diagnostic, StepKind, Traversal};
-use anneal_hcl_value::Type;
-use anneal_hcl_value::schema::{AttributeKind, Block};
+use anneal_tf_modules::Repetition;
+use anneal_tf_modules::address::{ResourceAddress, ResourceMode};
+use anneal_tf_syntax::{Diagnostic, StepKind, Traversal};
+use anneal_tf_value::Type;
+use anneal_tf_value::schema::{AttributeKind, Block};
 
 use super::{Graph, ModuleId, NodeId};
 use crate::catalog::suggestion;

@@ -1,8 +1,8 @@
 //! Implements `ignore_changes = [...]` by copying the listed attributes from the existing object
 //! into the configuration.
 
-use anneal_hcl_syntax::{Span, StepKind};
-use anneal_hcl_value::{Data, Step, Type, Value};
+use anneal_tf_syntax::{Span, StepKind};
+use anneal_tf_value::{Data, Step, Type, Value};
 
 /// Implements `ignore_changes`: returns `config` with the value at each of `paths` copied from
 /// `prior`. Marks, such as sensitivity, are copied too.

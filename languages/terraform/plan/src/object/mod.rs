@@ -5,8 +5,8 @@ mod ignore;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting, Schema};
-use anneal_hcl_value::{Marks, Step, Type, Value};
+use anneal_tf_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting, Schema};
+use anneal_tf_value::{Marks, Step, Type, Value};
 pub(crate) use ignore::ignore_paths;
 
 /// The schema of a resource type. Also caches values derived from the schema, which are too costly

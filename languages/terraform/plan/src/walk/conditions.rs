@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use anneal_hcl_config::address::ModuleInstance;
-use anneal_hcl_config::{Check, Condition};
-use anneal_hcl_eval::evaluate;
-use anneal_hcl_syntax::{Diagnostic, Expr, Severity};
-use anneal_hcl_value::{Type, Value, convert};
+use anneal_tf_eval::evaluate;
+use anneal_tf_modules::address::ModuleInstance;
+use anneal_tf_modules::{Check, Condition};
+use anneal_tf_syntax::{Diagnostic, Expr, Severity};
+use anneal_tf_value::{Type, Value, convert};
 
 use super::{Mode, Walk};
 use crate::changes::{CheckKind, CheckResult, CheckStatus, InstanceCheck};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::address::ResourceMode;
-use anneal_hcl_value::{Marks, Value};
+use anneal_tf_modules::address::ResourceMode;
+use anneal_tf_value::{Marks, Value};
 
 use super::task::InstanceTask;
 use super::{Mode, Walk};

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_budget as budget;
-use anneal_hcl_config::Repetition;
+use anneal_tf_modules::Repetition;
 
 use super::{Mode, Walk};
 use crate::changes::Action;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::Arc;
 
-use anneal_hcl_config::Repetition;
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, InstanceKey};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::Value;
+use anneal_tf_modules::Repetition;
+use anneal_tf_modules::address::{ConfigResource, InstanceAddress, InstanceKey};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::Value;
 
 use super::task::{Task, translate};
 use super::{Mode, Walk};

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_config::address::{AbsResource, ConfigResource, InstanceAddress, Target};
-use anneal_hcl_syntax::Diagnostic;
+use anneal_tf_modules::address::{AbsResource, ConfigResource, InstanceAddress, Target};
+use anneal_tf_syntax::Diagnostic;
 
 use super::{Mode, Walk};
 use crate::graph::NodeId;

@@ -1,11 +1,11 @@
 //! Evaluates `import` blocks during planning, and reads the objects to import from their providers.
 
 use anneal_budget as budget;
-use anneal_hcl_config::address::{InstanceAddress, InstanceKey, ModuleStep};
-use anneal_hcl_config::{Import, Repetition};
-use anneal_hcl_eval::evaluate;
-use anneal_hcl_syntax::{Diagnostic, Expr, Span};
-use anneal_hcl_value::{Type, Value, convert, json};
+use anneal_tf_eval::evaluate;
+use anneal_tf_modules::address::{InstanceAddress, InstanceKey, ModuleStep};
+use anneal_tf_modules::{Import, Repetition};
+use anneal_tf_syntax::{Diagnostic, Expr, Span};
+use anneal_tf_value::{Type, Value, convert, json};
 
 use super::prior::{refresh_request, update};
 use super::task::InstanceTask;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_eval::evaluate;
+use anneal_tf_eval::evaluate;
 
 use super::Walk;
 use crate::graph::{Graph, ModuleId, NodeId, NodeKind, Role};

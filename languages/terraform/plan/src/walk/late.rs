@@ -1,10 +1,10 @@
 //! Evaluates, during the apply, a value that the plan could not store, such as an ephemeral or
 //! write-only value. Visits only the part of the dependency graph that the value needs.
 
-use anneal_hcl_config::Repetition;
-use anneal_hcl_config::address::{InstanceAddress, InstanceKey};
-use anneal_hcl_syntax::Traversal;
-use anneal_hcl_value::{Name, Value};
+use anneal_tf_modules::Repetition;
+use anneal_tf_modules::address::{InstanceAddress, InstanceKey};
+use anneal_tf_syntax::Traversal;
+use anneal_tf_value::{Name, Value};
 
 use super::Walk;
 use super::providers::repetition;

@@ -1,10 +1,10 @@
 //! Plans the creation, update or replacement of managed instances.
 
-use anneal_hcl_config::IgnoreChanges;
-use anneal_hcl_config::address::{InstanceKey, ResourceMode};
-use anneal_hcl_eval::evaluate;
-use anneal_hcl_syntax::{AccessorKind, Diagnostic, Expr, StepKind};
-use anneal_hcl_value::{Path, Step, Value};
+use anneal_tf_eval::evaluate;
+use anneal_tf_modules::IgnoreChanges;
+use anneal_tf_modules::address::{InstanceKey, ResourceMode};
+use anneal_tf_syntax::{AccessorKind, Diagnostic, Expr, StepKind};
+use anneal_tf_value::{Path, Step, Value};
 
 use super::Walk;
 use super::prior::is_equal;

@@ -29,12 +29,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anneal_budget as budget;
-use anneal_hcl_config::address::{
+use anneal_tf_eval::evaluate;
+use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ModulePath,
 };
-use anneal_hcl_eval::evaluate;
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::Value;
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::Value;
 
 pub(crate) use self::deferral::{Obstacles, Postponed};
 use crate::changes::Plan;

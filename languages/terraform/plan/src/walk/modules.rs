@@ -1,8 +1,8 @@
 //! Expands `module` blocks into their instances, and collects the outputs of those instances.
 
 use anneal_budget as budget;
-use anneal_hcl_config::Repetition;
-use anneal_hcl_syntax::{Diagnostic, Span};
+use anneal_tf_modules::Repetition;
+use anneal_tf_syntax::{Diagnostic, Span};
 
 use super::{Mode, Walk};
 use crate::expansion::{Expansion, Item, MAX_INSTANCES, expand, too_many_instances, unknown_error};

@@ -1,6 +1,6 @@
 //! Brings stored objects up to date before they are compared with the configuration.
 
-use anneal_hcl_value::Value;
+use anneal_tf_value::Value;
 
 use super::Walk;
 use super::task::{Task, provider_object};

@@ -1,10 +1,10 @@
 //! Evaluates `prevent_destroy`, and refuses the changes that the setting forbids.
 
-use anneal_hcl_config::Resource;
-use anneal_hcl_config::address::AbsResource;
-use anneal_hcl_eval::evaluate;
-use anneal_hcl_syntax::{Diagnostic, Expr};
-use anneal_hcl_value::{Type, convert};
+use anneal_tf_eval::evaluate;
+use anneal_tf_modules::Resource;
+use anneal_tf_modules::address::AbsResource;
+use anneal_tf_syntax::{Diagnostic, Expr};
+use anneal_tf_value::{Type, convert};
 
 use super::Walk;
 use super::task::Task;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anneal_hcl_config::Repetition;
-use anneal_hcl_config::address::InstanceKey;
-use anneal_hcl_eval::evaluate;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Span};
-use anneal_hcl_value::{Type, Value, convert};
+use anneal_tf_eval::evaluate;
+use anneal_tf_modules::Repetition;
+use anneal_tf_modules::address::InstanceKey;
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Span};
+use anneal_tf_value::{Type, Value, convert};
 
 use super::task::translate;
 use super::{Mode, Walk};

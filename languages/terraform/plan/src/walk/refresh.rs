@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::Repetition;
-use anneal_hcl_config::address::{AbsResource, InstanceKey};
-use anneal_hcl_value::Value;
+use anneal_tf_modules::Repetition;
+use anneal_tf_modules::address::{AbsResource, InstanceKey};
+use anneal_tf_value::Value;
 
 use super::{Mode, Walk};
 use crate::expansion::collect;

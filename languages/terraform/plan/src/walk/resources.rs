@@ -3,10 +3,10 @@
 use std::mem;
 
 use anneal_budget as budget;
-use anneal_hcl_config::Resource;
-use anneal_hcl_config::address::{AbsResource, InstanceAddress, InstanceKey, ResourceMode};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
-use anneal_hcl_value::{Marks, Path, Step, Value};
+use anneal_tf_modules::Resource;
+use anneal_tf_modules::address::{AbsResource, InstanceAddress, InstanceKey, ResourceMode};
+use anneal_tf_syntax::{Diagnostic, Diagnostics};
+use anneal_tf_value::{Marks, Path, Step, Value};
 
 use super::conditions::Subject;
 use super::imports::mark_imported;

@@ -1,8 +1,8 @@
 //! Plans the import of one object and nothing else, as the `import` command does.
 
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::Value;
+use anneal_tf_modules::address::InstanceAddress;
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::Value;
 
 use super::imports::PendingImport;
 use super::{Mode, Walk};

@@ -1,7 +1,7 @@
 //! The options `-target` and `-replace`.
 
-use anneal_hcl_config::address::{InstanceAddress, Target};
-use anneal_hcl_syntax::Diagnostic;
+use anneal_tf_modules::address::{InstanceAddress, Target};
+use anneal_tf_syntax::Diagnostic;
 
 use super::{Mode, Walk};
 use crate::changes::ResourceChange;

@@ -3,9 +3,9 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity, has_errors};
-use anneal_hcl_value::Value;
+use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Severity, has_errors};
+use anneal_tf_value::Value;
 
 use super::{Mode, Walk};
 use crate::body::Template;

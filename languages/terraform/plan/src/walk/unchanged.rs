@@ -1,6 +1,6 @@
 //! Skips provider calls for the objects that `AppliedConfigs` reports as up to date.
 
-use anneal_hcl_value::{Value, convert};
+use anneal_tf_value::{Value, convert};
 
 use super::task::{InstanceTask, Task};
 use super::{Mode, Walk};

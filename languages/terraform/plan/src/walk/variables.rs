@@ -1,9 +1,9 @@
 //! Input variables and outputs.
 
-use anneal_hcl_config::{Output, Variable};
-use anneal_hcl_eval::evaluate;
-use anneal_hcl_syntax::{Diagnostic, Span};
-use anneal_hcl_value::{Marks, Type, Value};
+use anneal_tf_eval::evaluate;
+use anneal_tf_modules::{Output, Variable};
+use anneal_tf_syntax::{Diagnostic, Span};
+use anneal_tf_value::{Marks, Type, Value};
 
 use super::conditions::Subject;
 use super::{Mode, Walk};

@@ -1,6 +1,6 @@
 //! Decoding of resource bodies according to the schema.
 
-use anneal_hcl_plan::State;
+use anneal_tf_plan::State;
 
 use crate::harness::{Setup, assert_contains, render};
 
@@ -138,8 +138,8 @@ fn reference_to_a_deprecated_attribute_warns() {
         output "old" { value = fake_server.a[0].disk[0].size }
         output "current" { value = fake_server.a[0].name }"#,
     );
-    let state = anneal_hcl_plan::State::default();
-    let (plan, warnings) = anneal_hcl_plan::plan(setup.context(), &setup.options, &state);
+    let state = anneal_tf_plan::State::default();
+    let (plan, warnings) = anneal_tf_plan::plan(setup.context(), &setup.options, &state);
     assert!(plan.is_some());
     let summaries = Vec::from_iter(warnings.iter().map(|warning| &*warning.summary));
     assert_eq!(

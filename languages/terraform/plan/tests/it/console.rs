@@ -1,8 +1,8 @@
 //! Evaluation of expressions in the root module.
 
-use anneal_hcl_eval::evaluate;
-use anneal_hcl_plan::{Console, State};
-use anneal_hcl_syntax::{Source, parse_expression};
+use anneal_tf_eval::evaluate;
+use anneal_tf_plan::{Console, State};
+use anneal_tf_syntax::{Source, parse_expression};
 
 use crate::harness::{Setup, messages, render};
 

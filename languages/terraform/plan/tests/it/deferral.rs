@@ -1,6 +1,6 @@
 //! Blocks that a plan leaves out, because they are deferred or not targeted.
 
-use anneal_hcl_plan::{DeferralReason, Plan, State};
+use anneal_tf_plan::{DeferralReason, Plan, State};
 
 use crate::harness::{Setup, actions, assert_contains};
 

@@ -4,17 +4,17 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{ProviderAddress, ResourceMode};
-use anneal_hcl_plan::{
+use anneal_tf_modules::address::{ProviderAddress, ResourceMode};
+use anneal_tf_plan::{
     ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderDiagnostic, ProviderInstance,
     ProviderObject, Providers, ReadRequest, RefreshRequest, Response, UpgradeRequest,
     ValidateRequest,
 };
-use anneal_hcl_syntax::Severity;
-use anneal_hcl_value::schema::{
+use anneal_tf_syntax::Severity;
+use anneal_tf_value::schema::{
     Attribute, AttributeKind, Block, FunctionSchema, NestedBlock, Nesting, Parameter, Schema,
 };
-use anneal_hcl_value::{Path, Step, Type, Value};
+use anneal_tf_value::{Path, Step, Type, Value};
 
 use crate::harness::render;
 

@@ -1,11 +1,11 @@
 //! Loads, plans and applies configurations in memory.
 
-use anneal_hcl_config::address::ResourceMode;
-use anneal_hcl_config::{Config, InputSource, MemoryLoader, load};
-use anneal_hcl_functions::NoHost;
-use anneal_hcl_plan::{Action, Context, Options, Plan, State, StateObject, plan};
-use anneal_hcl_syntax::Diagnostics;
-use anneal_hcl_value::{Data, Value};
+use anneal_tf_functions::NoHost;
+use anneal_tf_modules::address::ResourceMode;
+use anneal_tf_modules::{Config, InputSource, MemoryLoader, load};
+use anneal_tf_plan::{Action, Context, Options, Plan, State, StateObject, plan};
+use anneal_tf_syntax::Diagnostics;
+use anneal_tf_value::{Data, Value};
 
 use crate::fake::{Fake, set};
 

@@ -2,7 +2,7 @@
 
 use anneal_budget::Budget;
 use anneal_budget::Limits;
-use anneal_hcl_plan::State;
+use anneal_tf_plan::State;
 
 use crate::harness::{Setup, assert_contains, render};
 

@@ -1,6 +1,6 @@
 //! Tests `-exclude` and `-refresh-only`.
 
-use anneal_hcl_plan::{Plan, State};
+use anneal_tf_plan::{Plan, State};
 
 use crate::harness::{Setup, actions, assert_contains, messages, render};
 
@@ -109,7 +109,7 @@ fn exclude_spares_orphans_and_postpones_the_moves_of_dependents() {
         assert_contains(&errors, &["-exclude leaves out the move"]);
     }
     let setup = excluding(MAIN, "fake_server.typo");
-    let warnings = messages(&anneal_hcl_plan::plan(setup.context(), &setup.options, &state).1);
+    let warnings = messages(&anneal_tf_plan::plan(setup.context(), &setup.options, &state).1);
     assert_contains(&warnings, &["limited by -exclude", "matches no resource"]);
 }
 
@@ -145,7 +145,7 @@ fn refresh_only_reads_every_object_and_plans_none() {
         .drift
         .insert("fake_server.other", Some("drifted"));
     setup.fake.drift.insert("fake_server.user", Some("orphan"));
-    let (plan, diagnostics) = anneal_hcl_plan::plan(setup.context(), &setup.options, &state);
+    let (plan, diagnostics) = anneal_tf_plan::plan(setup.context(), &setup.options, &state);
     assert_contains(&messages(&diagnostics), &["postcondition failed"]);
     let plan = plan.unwrap();
     assert!(actions(&plan).is_empty() && plan.has_changes());

@@ -1,6 +1,6 @@
 //! Provider configurations, and the requests that providers receive.
 
-use anneal_hcl_plan::{ActionReason, State, plan, validate};
+use anneal_tf_plan::{ActionReason, State, plan, validate};
 
 use crate::harness::{Setup, actions, assert_contains, messages, render};
 

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::InputSource;
-use anneal_hcl_plan::{Plan, ResourceChange, State};
-use anneal_hcl_value::Value;
+use anneal_tf_modules::InputSource;
+use anneal_tf_plan::{Plan, ResourceChange, State};
+use anneal_tf_value::Value;
 
 use crate::harness::{Setup, render};
 

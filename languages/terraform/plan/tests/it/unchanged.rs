@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_hcl_plan::{AppliedConfigs, ConfiguredInstance, ProviderInstance};
-use anneal_hcl_value::Value;
+use anneal_tf_modules::address::InstanceAddress;
+use anneal_tf_plan::{AppliedConfigs, ConfiguredInstance, ProviderInstance};
+use anneal_tf_value::Value;
 
 use crate::harness::{Setup, actions};
 

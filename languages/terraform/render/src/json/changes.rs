@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ResourceAddress};
-use anneal_hcl_plan::{
+use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ResourceAddress};
+use anneal_tf_plan::{
     Action, DeferralReason, DeposedObject, OutputChange, Plan, ProviderInstance, ResourceChange,
     StateObject,
 };
-use anneal_hcl_value::{Path, Step, Type, Value};
+use anneal_tf_value::{Path, Step, Type, Value};
 
 use super::values::{instance_key, known, sensitive_mask, unknown_mask};
 use super::writer::Json;

@@ -1,8 +1,8 @@
 //! Writes the `checks` section of a JSON plan, which reports whether the configuration's custom
 //! conditions, such as preconditions, passed.
 
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_hcl_plan::{CheckKind, CheckResult, CheckStatus, InstanceCheck};
+use anneal_tf_modules::address::InstanceAddress;
+use anneal_tf_plan::{CheckKind, CheckResult, CheckStatus, InstanceCheck};
 
 use super::changes::resource_fields;
 use super::values::instance_key;

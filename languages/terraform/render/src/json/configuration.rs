@@ -1,12 +1,12 @@
 //! Writes the `configuration` section of a JSON plan. The section describes the modules as written,
 //! before `count` and `for_each` are expanded.
 
-use anneal_hcl_config::address::ResourceMode;
-use anneal_hcl_config::{
+use anneal_tf_modules::address::ResourceMode;
+use anneal_tf_modules::{
     ModuleCall, ModuleNode, Output, Provisioner, Repetition, Resource, Variable,
 };
-use anneal_hcl_plan::{Context, resource_schema};
-use anneal_hcl_syntax::Traversal;
+use anneal_tf_plan::{Context, resource_schema};
+use anneal_tf_syntax::Traversal;
 
 use super::changes::resource_fields;
 use super::expressions::{body, expression};

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use anneal_hcl_syntax::{Diagnostic, Position, Span};
+use anneal_tf_syntax::{Diagnostic, Position, Span};
 use serde_json::{Value, json};
 
 const FORMAT_VERSION: &str = "1.0";

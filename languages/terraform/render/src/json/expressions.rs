@@ -1,9 +1,9 @@
 //! Writes the expressions of a configuration in Terraform's JSON plan format. That format gives an
 //! expression's value if it is constant, and otherwise lists the objects that it references.
 
-use anneal_hcl_eval::evaluate_constant;
-use anneal_hcl_syntax::{Block, Body, Expr, Traversal};
-use anneal_hcl_value::schema::{self, Nesting};
+use anneal_tf_eval::evaluate_constant;
+use anneal_tf_syntax::{Block, Body, Expr, Traversal};
+use anneal_tf_value::schema::{self, Nesting};
 
 use super::values::known;
 use super::writer::Json;

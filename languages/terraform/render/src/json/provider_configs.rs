@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::address::{LocalProvider, ModulePath};
-use anneal_hcl_config::{Config, ModuleNode, VersionConstraints};
-use anneal_hcl_plan::Providers;
+use anneal_tf_modules::address::{LocalProvider, ModulePath};
+use anneal_tf_modules::{Config, ModuleNode, VersionConstraints};
+use anneal_tf_plan::Providers;
 
 use super::expressions;
 use super::writer::Json;

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
-use anneal_hcl_config::LANGUAGE_VERSION;
-use anneal_hcl_config::address::{
+use anneal_tf_modules::LANGUAGE_VERSION;
+use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, ModuleInstance, Name, ResourceMode,
 };
-use anneal_hcl_plan::{Action, Plan, ResourceChange, StateObject};
-use anneal_hcl_value::Value;
+use anneal_tf_plan::{Action, Plan, ResourceChange, StateObject};
+use anneal_tf_value::Value;
 
 use super::changes::{instance_fields, resource_fields};
 use super::values::{instance_key, known, sensitive_mask, typed};

@@ -1,9 +1,9 @@
 //! Writes values in Terraform's JSON plan format. Also writes "masks" such as `after_unknown`,
 //! which mirror a value's structure and have `true` for each unknown or sensitive part.
 
-use anneal_hcl_config::address::InstanceKey;
-use anneal_hcl_value::json::encode_type;
-use anneal_hcl_value::{Data, Value};
+use anneal_tf_modules::address::InstanceKey;
+use anneal_tf_value::json::encode_type;
+use anneal_tf_value::{Data, Value};
 
 use super::writer::Json;
 

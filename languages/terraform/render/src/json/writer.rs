@@ -3,7 +3,7 @@
 use std::fmt::{Display, Write as _};
 use std::io::{self, Write};
 
-use anneal_hcl_value::json::write_string;
+use anneal_tf_value::json::write_string;
 
 /// The amount of buffered output at which the buffer is written.
 const CHUNK_BYTES: usize = 64 << 10;

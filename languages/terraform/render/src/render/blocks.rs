@@ -1,8 +1,8 @@
 //! Prints the attributes and nested blocks of a resource, following its schema.
 
-use anneal_hcl_syntax::quote;
-use anneal_hcl_value::Value;
-use anneal_hcl_value::schema::{Block, NestedBlock, Nesting};
+use anneal_tf_syntax::quote;
+use anneal_tf_value::Value;
+use anneal_tf_value::schema::{Block, NestedBlock, Nesting};
 
 use super::diff::Diff;
 use super::printer::{Printer, Symbol};

@@ -3,7 +3,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use anneal_hcl_value::{Data, Path, Step, Type, Value};
+use anneal_tf_value::{Data, Path, Step, Type, Value};
 
 use super::printer::Symbol;
 

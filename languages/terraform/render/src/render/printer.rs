@@ -3,10 +3,10 @@
 
 use std::io::{self, Write};
 
-use anneal_hcl_plan::{Action, sensitive_strings};
-use anneal_hcl_syntax::printable;
-use anneal_hcl_value::Marks;
 use anneal_mask::SecretSet;
+use anneal_tf_plan::{Action, sensitive_strings};
+use anneal_tf_syntax::printable;
+use anneal_tf_value::Marks;
 
 use crate::embedded_json::decode_json;
 

@@ -1,7 +1,7 @@
 //! Prints a resource instance: a comment on the action and its cause, and the changed attributes.
 
-use anneal_hcl_plan::{Action, ActionReason, ResourceChange};
-use anneal_hcl_syntax::{printable, quote};
+use anneal_tf_plan::{Action, ActionReason, ResourceChange};
+use anneal_tf_syntax::{printable, quote};
 
 use super::blocks;
 use super::diff::{Diff, is_equivalent};

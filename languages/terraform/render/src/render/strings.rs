@@ -1,7 +1,7 @@
 //! Prints diffs of JSON strings field by field, and of multi-line strings line by line.
 
 use anneal_diff::Line;
-use anneal_hcl_value::Value;
+use anneal_tf_value::Value;
 
 use super::diff::Diff;
 use super::printer::{Printer, Symbol};

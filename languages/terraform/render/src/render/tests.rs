@@ -1,10 +1,10 @@
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{InstanceKey, ModulePath, ProviderAddress, ProviderConfigAddress};
-use anneal_hcl_plan::{ActionReason, CheckResult, InstanceCheck, OutputChange, ProviderInstance};
-use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting, Schema};
-use anneal_hcl_value::{Marks, Path, Step, Type, Value, json};
 use anneal_test_support::edits::edited_value;
+use anneal_tf_modules::address::{InstanceKey, ModulePath, ProviderAddress, ProviderConfigAddress};
+use anneal_tf_plan::{ActionReason, CheckResult, InstanceCheck, OutputChange, ProviderInstance};
+use anneal_tf_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nesting, Schema};
+use anneal_tf_value::{Marks, Path, Step, Type, Value, json};
 
 use super::*;
 
@@ -233,10 +233,10 @@ fn deferred_blocks_and_deposed_objects_follow_the_summary() {
         ..Plan::default()
     };
     let address = change("x_server.b[0]", Action::NoOp, "{}", "{}").address;
-    let reason = anneal_hcl_plan::DeferralReason::UnknownInstances("count");
+    let reason = anneal_tf_plan::DeferralReason::UnknownInstances("count");
     plan.deferred.insert(address.config_resource(), reason);
     let key = "7".to_owned();
-    (plan.deposed).push(anneal_hcl_plan::DeposedObject {
+    (plan.deposed).push(anneal_tf_plan::DeposedObject {
         address,
         key,
         skip_destroy: false,
@@ -259,7 +259,7 @@ fn deposed_object_of_a_forgotten_resource_is_not_listed_as_destroyed() {
     let (address, key) = (forgotten.address.clone(), "7".to_owned());
     let plan = Plan {
         resources: vec![forgotten],
-        deposed: vec![anneal_hcl_plan::DeposedObject {
+        deposed: vec![anneal_tf_plan::DeposedObject {
             address,
             key,
             skip_destroy: false,

@@ -1,9 +1,9 @@
 //! Prints the diff of a plain value, such as an attribute or an output. Unlike a block, a value is
 //! printed without the provider's schema.
 
-use anneal_hcl_syntax::{is_identifier, quote};
-use anneal_hcl_value::{Data, Type, Value};
 use anneal_mask::SecretSet;
+use anneal_tf_syntax::{is_identifier, quote};
+use anneal_tf_value::{Data, Type, Value};
 
 use super::diff::Diff;
 use super::printer::{Printer, Symbol};

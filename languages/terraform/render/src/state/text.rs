@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use anneal_hcl_syntax::is_identifier;
-use anneal_hcl_value::schema::{AttributeKind, Block, Nesting};
-use anneal_hcl_value::{Data, Marks, Path, Step, Type, Value};
+use anneal_tf_syntax::is_identifier;
+use anneal_tf_value::schema::{AttributeKind, Block, Nesting};
+use anneal_tf_value::{Data, Marks, Path, Step, Type, Value};
 
 use super::{Object, State};
 use crate::embedded_json::decode_json;
@@ -210,7 +210,7 @@ fn key(name: &str) -> String {
 
 /// Quotes a string. Unlike in a configuration, `${` and `%{` stay as they are.
 fn quote(text: &str) -> String {
-    anneal_hcl_syntax::quote(text)
+    anneal_tf_syntax::quote(text)
         .replace("$${", "${")
         .replace("%%{", "%{")
 }

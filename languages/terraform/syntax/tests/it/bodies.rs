@@ -1,6 +1,6 @@
 //! Tests that `Body` decodes native HCL syntax and JSON syntax in the same way.
 
-use anneal_hcl_syntax::{Body, Diagnostics};
+use anneal_tf_syntax::{Body, Diagnostics};
 
 use crate::body;
 

@@ -1,6 +1,6 @@
 //! Error recovery, limits and the rendering of diagnostics.
 
-use anneal_hcl_syntax::{
+use anneal_tf_syntax::{
     Diagnostic, Diagnostics, MAX_DEPTH, MAX_ERRORS, MAX_SOURCE_BYTES, Source, parse_file,
 };
 

@@ -1,6 +1,6 @@
 //! The shape of expression trees, and static analysis.
 
-use anneal_hcl_syntax::{
+use anneal_tf_syntax::{
     Accessor, AccessorKind, Expr, ExprKind, Source, parse_template, parse_traversal, quote,
 };
 

@@ -8,7 +8,7 @@ mod fuzzing;
 mod harness;
 mod recorded;
 
-use anneal_hcl_syntax::{Body, Expr, Source, parse_expression, parse_file};
+use anneal_tf_syntax::{Body, Expr, Source, parse_expression, parse_file};
 
 fn expression(text: &str) -> Expr {
     let parsed = parse_expression(&Source::new("test", text));

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use anneal_hcl_syntax::{Expr, ExprKind, Source, parse_native};
+use anneal_tf_syntax::{Expr, ExprKind, Source, parse_native};
 use serde_json::Value;
 
 /// Reads `[source, expected]` JSON lines from `tests/data/FILE`, and asserts that `answer(source)`
@@ -51,7 +51,7 @@ fn render(expr: &Expr) -> String {
 fn templates_yield_the_same_text() {
     compare(
         "templates.jsonl",
-        |text| match anneal_hcl_syntax::parse_expression(&Source::new("a", text)) {
+        |text| match anneal_tf_syntax::parse_expression(&Source::new("a", text)) {
             Ok(expr) => render(&expr).into(),
             Err(error) => error[0].summary.to_string().into(),
         },

@@ -1,4 +1,4 @@
-use anneal_hcl_value::{AttributeConstraint, Constraint, Marks, Type, Value, convert, json, unify};
+use anneal_tf_value::{AttributeConstraint, Constraint, Marks, Type, Value, convert, json, unify};
 
 use crate::{ty, value};
 

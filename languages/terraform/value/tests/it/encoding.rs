@@ -1,4 +1,4 @@
-use anneal_hcl_value::{Type, Value, json};
+use anneal_tf_value::{Type, Value, json};
 
 use crate::{ty, value};
 

@@ -1,6 +1,6 @@
 use anneal_budget::Budget;
 use anneal_budget::Limits;
-use anneal_hcl_value::{MAX_DEPTH, Marks, Type, Value, convert, json, unify};
+use anneal_tf_value::{MAX_DEPTH, Marks, Type, Value, convert, json, unify};
 
 fn nested(depth: usize, leaf: Value) -> Value {
     (0..depth).fold(leaf, |inner, _| Value::tuple([inner]))

@@ -1,4 +1,4 @@
-//! Tests of the value API. The tests of `anneal-hcl-eval` replay thousands of answers recorded from
+//! Tests of the value API. The tests of `anneal-tf-eval` replay thousands of answers recorded from
 //! OpenTofu through these operations.
 
 mod conversion;
@@ -8,7 +8,7 @@ mod marks;
 mod numbers;
 mod unknowns;
 
-use anneal_hcl_value::{Type, Value, json};
+use anneal_tf_value::{Type, Value, json};
 
 fn value(text: &str) -> Value {
     json::decode(text).unwrap()

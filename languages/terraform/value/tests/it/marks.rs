@@ -1,4 +1,4 @@
-use anneal_hcl_value::{Marks, Path, Step, Type, Value, ops};
+use anneal_tf_value::{Marks, Path, Step, Type, Value, ops};
 
 use crate::value;
 

@@ -1,4 +1,4 @@
-use anneal_hcl_value::Number;
+use anneal_tf_value::Number;
 
 fn number(text: &str) -> Number {
     Number::parse(text).unwrap()

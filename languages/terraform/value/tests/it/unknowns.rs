@@ -1,5 +1,5 @@
-use anneal_hcl_value::ops::{self, Comparison};
-use anneal_hcl_value::{Refinement, Type, Value};
+use anneal_tf_value::ops::{self, Comparison};
+use anneal_tf_value::{Refinement, Type, Value};
 
 use crate::value;
 

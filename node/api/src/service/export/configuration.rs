@@ -4,7 +4,7 @@
 //! The source fragments of resources and the compiled expressions of outputs are exported as
 //! stored, because this crate cannot interpret the Terraform language.
 
-use anneal_planner::configuration::{DATA_SOURCES, current_object};
+use anneal_changes::configuration::{DATA_SOURCES, current_object};
 use anneal_proto::stored::v1 as stored;
 use anneal_statemachine::{
     StateMachine,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anneal_planner::submitter::ChangeContext;
+use anneal_changes::submitter::ChangeContext;
 use anneal_policy::{POOL_LABEL, Policy, Rule, ineffective_exclusions};
 use anneal_proto::v1::{self, PolicyWarning};
 use anneal_resource::compliance::{Compliance, ComplianceError};

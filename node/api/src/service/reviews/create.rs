@@ -2,7 +2,7 @@
 
 use std::{io::Read as _, sync::Arc};
 
-use anneal_plan::history;
+use anneal_plan_summary::history;
 use anneal_proto::v1::{self, ReviewState, plan_document, text_part::Kind};
 use anneal_statemachine::{StateMachine, level::Feature};
 use anneal_submission::{ReceivedSubmission, StackReader as _, SubmitError, request_id};

@@ -3,7 +3,7 @@
 //!
 //! Heat's API and the web UI call the same services, so these checks cover them too.
 
-use anneal_planner::submitter::{ChangeContext, SubmitOutcome};
+use anneal_changes::submitter::{ChangeContext, SubmitOutcome};
 use anneal_policy::{Approval, Policy};
 use anneal_proto::v1::resolve_request::Verdict;
 use anneal_proto::{snapshot_stack, v1};

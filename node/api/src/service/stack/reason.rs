@@ -4,7 +4,7 @@
 
 use std::collections::HashSet;
 
-use anneal_planner::configuration::publication;
+use anneal_changes::configuration::publication;
 use anneal_proto::{codes, stored::v1::publication::Outcome, v1};
 use anneal_statemachine::{
     StateMachine,

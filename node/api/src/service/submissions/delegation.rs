@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anneal_planner::{
+use anneal_changes::{
     configuration::{PlanningHost, Tie, publication::PublicationRecord},
     submitter::{SubmitOutcome, Submitter, preview},
 };

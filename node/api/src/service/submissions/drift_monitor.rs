@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anneal_planner::{
+use anneal_changes::{
     preview::{DriftMonitor, StackDrift},
     submitter::Submitter,
 };

@@ -4,8 +4,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use anneal_changes::configuration::DirectoryStore;
 use anneal_memory::DiskSpace;
-use anneal_planner::configuration::DirectoryStore;
 use anneal_policy::Policy;
 use anneal_submission::SubmitError;
 

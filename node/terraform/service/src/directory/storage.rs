@@ -7,8 +7,8 @@ use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as 
 use std::path::{Path, PathBuf};
 
 use anneal_atomic_file::{Durability, Options};
+use anneal_changes::configuration::FileId;
 use anneal_file_lock::FileLock;
-use anneal_planner::configuration::FileId;
 use anneal_provider_core::Sandbox;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

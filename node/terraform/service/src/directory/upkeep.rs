@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anneal_planner::configuration::{DirectoryStore, StoredStacks};
+use anneal_changes::configuration::{DirectoryStore, StoredStacks};
 use anneal_submission::stored_head;
 use anneal_terraform::{CONFIGURATIONS_DIR, directory_name};
 

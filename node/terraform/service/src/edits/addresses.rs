@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::address::{
+use anneal_changes::configuration::StoredInstance;
+use anneal_tf_modules::address::{
     InstanceAddress, InstanceKey, ModuleInstance, ResourceMode, Target,
 };
-use anneal_hcl_syntax::Diagnostic;
-use anneal_planner::configuration::StoredInstance;
+use anneal_tf_syntax::Diagnostic;
 
 use crate::stored::Stored;
 

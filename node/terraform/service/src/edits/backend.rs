@@ -1,11 +1,11 @@
 //! Plans the move of a stack to another backend. The request's tags give the stack its new identity.
 
+use anneal_changes::configuration::ConfigurationRequest;
+use anneal_changes::configuration::publication::Destination;
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::{BACKEND, hidden};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_planner::configuration::ConfigurationRequest;
-use anneal_planner::configuration::publication::Destination;
 use anneal_proto::v1;
+use anneal_tf_syntax::Diagnostic;
 
 use crate::problems::to_problems;
 use crate::publishing::Publishing;

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 use anneal_definition::Files;
-use anneal_hcl_functions::{FileError, FileKind, Host};
 use anneal_proto::v1::{self, inventory_entry::Kind};
+use anneal_tf_functions::{FileError, FileKind, Host};
 use serde::{Deserialize, Serialize};
 
 /// The number of path components in `CLUSTER/NAMESPACE/STACK/apply`.
@@ -273,7 +273,7 @@ fn unavailable(reason: &str) -> FileError {
 mod tests {
     use std::fs;
 
-    use anneal_hcl_host::files::{LocalHost, Phase};
+    use anneal_tf_plan_io::files::{LocalHost, Phase};
 
     use super::*;
 

@@ -7,24 +7,24 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anneal_definition::body::TERRAFORM_PROPERTY;
-use anneal_hcl_compile::late::{
-    LATE_MEMBER, LateProvider, ProvisionerInput, pointer, to_json, write_only_values,
-};
-use anneal_hcl_config::address::{InstanceAddress, ProviderConfigAddress};
-use anneal_hcl_config::{Config, InputValues};
-use anneal_hcl_host::files::{LocalHost, Phase};
-use anneal_hcl_host::providers::{PluginOptions, Plugins};
-use anneal_hcl_plan::{
-    Context, LateError, LateRequest, LateTarget, Options, ProviderInstance, Providers,
-    evaluate_late, resource_schema,
-};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
-use anneal_hcl_value::{Name, Value};
 use anneal_policy::Policy;
 use anneal_proto::peer::v1::LateInputRequest;
 use anneal_provider_core::Sandbox;
 use anneal_submission::SubmitError;
 use anneal_terraform::{FileAccess, local_directory};
+use anneal_tf_compile::late::{
+    LATE_MEMBER, LateProvider, ProvisionerInput, pointer, to_json, write_only_values,
+};
+use anneal_tf_modules::address::{InstanceAddress, ProviderConfigAddress};
+use anneal_tf_modules::{Config, InputValues};
+use anneal_tf_plan::{
+    Context, LateError, LateRequest, LateTarget, Options, ProviderInstance, Providers,
+    evaluate_late, resource_schema,
+};
+use anneal_tf_plan_io::files::{LocalHost, Phase};
+use anneal_tf_plan_io::providers::{PluginOptions, Plugins};
+use anneal_tf_syntax::{Diagnostic, Diagnostics};
+use anneal_tf_value::{Name, Value};
 use serde_json::Value as Json;
 
 use super::reads::{LazyProviders, Reads};
@@ -167,7 +167,7 @@ impl Evaluation<'_> {
             Vec::new(),
         );
         let (sources, workspace) = ([sources::variables(&stack.parameters)], &settings.workspace);
-        let loaded = anneal_hcl_config::load(&mut loader, &sources, &host, workspace, &mut errors);
+        let loaded = anneal_tf_modules::load(&mut loader, &sources, &host, workspace, &mut errors);
         let mut loaded = loaded.ok_or(errors)?;
         let is_unfinished = stack.is_applying || stack.is_deleting || settings.continues;
         let shared = is_unfinished.then(|| self.inputs.shared(settings));

@@ -6,15 +6,15 @@ use std::slice;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anneal_hcl_config::address::{InstanceAddress, ProviderAddress, ResourceMode};
-use anneal_hcl_host::providers::Plugins;
-use anneal_hcl_plan::{
+use anneal_policy::Policy;
+use anneal_tf_modules::address::{InstanceAddress, ProviderAddress, ResourceMode};
+use anneal_tf_plan::{
     ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderInstance, ProviderObject,
     Providers, ReadRequest, RefreshRequest, Response, UpgradeRequest, ValidateRequest,
 };
-use anneal_hcl_value::schema::{FunctionSchema, Schema};
-use anneal_hcl_value::{Type, Value, json};
-use anneal_policy::Policy;
+use anneal_tf_plan_io::providers::Plugins;
+use anneal_tf_value::schema::{FunctionSchema, Schema};
+use anneal_tf_value::{Type, Value, json};
 
 use super::sharing::{SharedApply, SharingError};
 use crate::namespace;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use anneal_planner::configuration::{
+use anneal_changes::configuration::{
     ConfigurationRequest, FileId, RunPhase, RunRecord, StoredStacks,
 };
 use anneal_proto::v1::{PassedCredentials, PassedVariable};

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::{ParameterValue, ParameterValues};
-use anneal_hcl_compile::late::LATE_KEY;
-use anneal_hcl_config::address::ResourceMode;
-use anneal_hcl_plan::Plan;
-use anneal_hcl_value::{Type, json};
+use anneal_tf_compile::late::LATE_KEY;
+use anneal_tf_modules::address::ResourceMode;
+use anneal_tf_plan::Plan;
+use anneal_tf_value::{Type, json};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::{InputValue, InputValues};
-use anneal_hcl_plan::ReadRequest;
-use anneal_hcl_value::{Type, Value, json};
 use anneal_submission::{SubmitError, Unavailable};
+use anneal_tf_modules::{InputValue, InputValues};
+use anneal_tf_plan::ReadRequest;
+use anneal_tf_value::{Type, Value, json};
 use bytes::Bytes;
 
 /// The memory that the voters of a cluster share. Holds named values for each apply, until the

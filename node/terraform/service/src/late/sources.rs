@@ -2,9 +2,9 @@
 //! stack.
 
 use anneal_definition::{Files, ParameterValues};
-use anneal_hcl_config::{InputSource, ModuleLoader, ModuleLocation, ModuleRequest, select_files};
-use anneal_hcl_syntax::{Diagnostic, Source};
 use anneal_provider_core::Sandbox;
+use anneal_tf_modules::{InputSource, ModuleLoader, ModuleLocation, ModuleRequest, select_files};
+use anneal_tf_syntax::{Diagnostic, Source};
 use serde_json::{Map, Value as Json};
 
 use super::LateSettings;

@@ -5,13 +5,13 @@
 
 use std::time::{Duration, Instant};
 
-use anneal_backend::{Backend, Connection, Environment, Error, LockHolder, State, block_on};
-use anneal_hcl_plan::ResourceChange;
-use anneal_hcl_syntax::Diagnostic;
-use anneal_planner::configuration::publication::{Destination, PublicationRecord, is_own_lock};
-use anneal_planner::configuration::{ConfigurationRequest, Purpose};
+use anneal_changes::configuration::publication::{Destination, PublicationRecord, is_own_lock};
+use anneal_changes::configuration::{ConfigurationRequest, Purpose};
 use anneal_proto::stored::v1::Publication;
 use anneal_provider_core::activity;
+use anneal_tf_backend::{Backend, Connection, Environment, Error, LockHolder, State, block_on};
+use anneal_tf_plan::ResourceChange;
+use anneal_tf_syntax::Diagnostic;
 
 use super::{OPT_OUT, objects};
 use crate::remote_state::{HTTP_TYPE, fingerprint, imported_state};

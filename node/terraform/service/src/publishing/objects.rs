@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
-use anneal_hcl_plan::ResourceChange;
-use anneal_hcl_value::json;
-use anneal_planner::configuration::ConfigurationRequest;
+use anneal_changes::configuration::ConfigurationRequest;
 use anneal_terraform::PortableState;
 use anneal_terraform::state_file::StateFile;
+use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
+use anneal_tf_plan::ResourceChange;
+use anneal_tf_value::json;
 use serde_json::{Map, Value as Json};
 
 /// Maximum number of objects that an error names.

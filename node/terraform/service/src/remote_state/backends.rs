@@ -11,17 +11,17 @@
 
 use std::path::Path;
 
-use anneal_backend::{Backend as RemoteBackend, Environment, State, block_on};
+use anneal_changes::configuration::ConfigurationRequest;
+use anneal_changes::configuration::publication::PublishedRevision;
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::{
     FROZEN_STATES, IMPORTED_STATE, OutputValue, SourceOutput, SourceStack, hidden,
 };
-use anneal_hcl_compile::stored_json;
-use anneal_hcl_config::backend::Backend;
-use anneal_hcl_value::json;
-use anneal_planner::configuration::ConfigurationRequest;
-use anneal_planner::configuration::publication::PublishedRevision;
 use anneal_terraform::state_file::StateFile;
+use anneal_tf_backend::{Backend as RemoteBackend, Environment, State, block_on};
+use anneal_tf_compile::stored_json;
+use anneal_tf_modules::backend::Backend;
+use anneal_tf_value::json;
 
 /// The type whose permission a request to a backend needs, because a configuration can aim that
 /// request at any address.

@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::{STATE_FILE_SECRETS, hidden};
-use anneal_hcl_plan::{Plan, sensitive_strings};
-use anneal_hcl_value::Value;
 use anneal_provider_core::Sandbox;
+use anneal_tf_plan::{Plan, sensitive_strings};
+use anneal_tf_value::Value;
 
 /// Ends the key under which the results of a plan hold the secrets of a read.
 const KEY_SUFFIX: &str = " secrets";

@@ -6,18 +6,18 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::path::Path;
 
+use anneal_changes::configuration::ConfigurationRequest;
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::{
     BACKEND, OutputValue, SourceOutput, SourceStack, hidden, is_record,
 };
-use anneal_hcl_config::Config;
-use anneal_hcl_config::backend::{Backend, LOCAL_PREFIX, normalized, url_location};
-use anneal_hcl_plan::{ReadRequest, Response};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
-use anneal_hcl_value::{Marks, Value, convert, json};
-use anneal_planner::configuration::ConfigurationRequest;
 use anneal_proto::v1;
 use anneal_submission::SourceSelector;
+use anneal_tf_modules::Config;
+use anneal_tf_modules::backend::{Backend, LOCAL_PREFIX, normalized, url_location};
+use anneal_tf_plan::{ReadRequest, Response};
+use anneal_tf_syntax::{Diagnostic, Diagnostics};
+use anneal_tf_value::{Marks, Value, convert, json};
 
 use super::usage::Usage;
 use super::{backends, neighbour, with_outputs};
@@ -106,7 +106,7 @@ impl<'a> SourceStacks<'a> {
             Entry::Vacant(entry) => match self.find(&backend, entry.key())? {
                 Some(source) => entry.insert(source),
                 None if backend.kind == "local" => return self.read_neighbour(&backend, request),
-                None if anneal_backend::Backend::is_supported(backend.kind) => {
+                None if anneal_tf_backend::Backend::is_supported(backend.kind) => {
                     return self
                         .read_state(&backend, entry.key(), request, plan_root)
                         .map(Some);

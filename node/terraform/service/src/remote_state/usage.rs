@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use anneal_hcl_config::Module;
-use anneal_hcl_syntax::{Body, Ident, StepKind, Traversal, parse_file};
+use anneal_tf_modules::Module;
+use anneal_tf_syntax::{Body, Ident, StepKind, Traversal, parse_file};
 
 const TYPE: &str = "terraform_remote_state";
 

@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_definition::{Compiled, body::TERRAFORM_PROPERTY};
-use anneal_hcl_compile::{Compilation, CompileOptions, CompiledInterior};
-use anneal_hcl_config::address::ModuleInstance;
-use anneal_hcl_plan::{DeferralReason, Plan, ResourceChange};
-use anneal_hcl_syntax::{Diagnostic, Diagnostics, Severity};
-use anneal_planner::configuration::{
+use anneal_changes::configuration::{
     BlockGraph, InstanceAction, PlannedHome, PlannedInstance, Purpose, RefreshedInstance,
 };
+use anneal_definition::{Compiled, body::TERRAFORM_PROPERTY};
+use anneal_tf_compile::{Compilation, CompileOptions, CompiledInterior};
+use anneal_tf_modules::address::ModuleInstance;
+use anneal_tf_plan::{DeferralReason, Plan, ResourceChange};
+use anneal_tf_syntax::{Diagnostic, Diagnostics, Severity};
 
 use super::{Run, Session};
 use crate::directory::WorkingDirectory;
@@ -180,7 +180,7 @@ impl Run<'_> {
         let mut compilation = if self.configuration.destroy {
             self.declare_destroy(session, plan, options)?
         } else {
-            anneal_hcl_compile::compile(context, plan, options)?
+            anneal_tf_compile::compile(context, plan, options)?
         };
         // The compiler deferred some blocks to a later plan. Deletions that wait for those blocks
         // must be postponed too, so record the deferrals in the plan and compile again.
@@ -190,7 +190,7 @@ impl Run<'_> {
         let replace = &self.request.header.replace;
         let is_extended = deferral::extend(plan, context.config, session.stored, replace)?;
         if is_extended || !compilation.deferred.is_empty() {
-            compilation = anneal_hcl_compile::compile(context, plan, options)?;
+            compilation = anneal_tf_compile::compile(context, plan, options)?;
         }
         remote_state::reject_pending(&compilation.compiled)?;
         Ok(compilation)
@@ -205,7 +205,7 @@ impl Run<'_> {
         let Session {
             context, stored, ..
         } = *session;
-        let mut compiled = anneal_hcl_compile::compile_destroy(context, plan, options)?;
+        let mut compiled = anneal_tf_compile::compile_destroy(context, plan, options)?;
         let retained = if self.configuration.destroys_stack() {
             BTreeSet::new()
         } else {

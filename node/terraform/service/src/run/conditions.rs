@@ -3,8 +3,8 @@
 use anneal_definition::ParameterValues;
 use anneal_definition::provider::PLAN_CONDITIONS_KEY;
 use anneal_definition::source_stack::hidden;
-use anneal_hcl_plan::Plan;
 use anneal_terraform::PlanConditions;
+use anneal_tf_plan::Plan;
 
 use super::{Run, Session};
 use crate::archives;

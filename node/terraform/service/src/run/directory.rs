@@ -1,12 +1,12 @@
 //! The effects of a plan on the stack's working directory.
 
-use anneal_hcl_config::address::ResourceMode;
-use anneal_hcl_config::{Config, ProvisionerWhen};
-use anneal_hcl_plan::Plan;
-use anneal_hcl_syntax::printable;
-use anneal_planner::configuration::{HOME_PLACEMENT, InstanceAction, PlannedHome};
+use anneal_changes::configuration::{HOME_PLACEMENT, InstanceAction, PlannedHome};
 use anneal_proto::v1::plan_document::Kind;
 use anneal_submission::SubmitError;
+use anneal_tf_modules::address::ResourceMode;
+use anneal_tf_modules::{Config, ProvisionerWhen};
+use anneal_tf_plan::Plan;
+use anneal_tf_syntax::printable;
 use prost::Message as _;
 
 use super::Run;

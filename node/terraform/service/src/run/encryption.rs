@@ -1,7 +1,7 @@
 //! Maps OpenTofu's state encryption to the member's encryption at rest.
 
-use anneal_hcl_config::Config;
-use anneal_hcl_syntax::Diagnostic;
+use anneal_tf_modules::Config;
+use anneal_tf_syntax::Diagnostic;
 
 use super::Run;
 use crate::problems::{ENCRYPTION_ADVICE, missing_key};

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_compile::{Compilation, CompileOptions, compile_import};
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_hcl_plan::{Plan, State};
-use anneal_hcl_syntax::Diagnostic;
+use anneal_tf_compile::{Compilation, CompileOptions, compile_import};
+use anneal_tf_modules::address::InstanceAddress;
+use anneal_tf_plan::{Plan, State};
+use anneal_tf_syntax::Diagnostic;
 
 use super::Session;
 use crate::edits;

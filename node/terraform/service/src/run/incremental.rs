@@ -1,6 +1,6 @@
 //! Decides which parts of child modules an incremental plan can skip.
 //!
-//! Only a module's [interior](anneal_hcl_plan::Interior) can be skipped. Each apply records a digest
+//! Only a module's [interior](anneal_tf_plan::Interior) can be skipped. Each apply records a digest
 //! for every interior. A later plan skips an interior if it computes the same digest, and changes
 //! no attribute that the interior reads. The planner has already checked the stored state.
 
@@ -9,12 +9,12 @@ mod skipped;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_compile::late::LATE_KEY;
-use anneal_hcl_compile::{InstanceRecord, input_digests};
-use anneal_hcl_config::address::{ConfigResource, ModuleInstance};
-use anneal_hcl_plan::Plan;
-use anneal_hcl_value::{Name, Value};
-use anneal_planner::configuration::{ModuleRecords, ModuleShape, Retry, StoredModule, StoredStack};
+use anneal_changes::configuration::{ModuleRecords, ModuleShape, Retry, StoredModule, StoredStack};
+use anneal_tf_compile::late::LATE_KEY;
+use anneal_tf_compile::{InstanceRecord, input_digests};
+use anneal_tf_modules::address::{ConfigResource, ModuleInstance};
+use anneal_tf_plan::Plan;
+use anneal_tf_value::{Name, Value};
 
 use self::records::Records;
 pub(super) use self::skipped::Skipped;

@@ -1,8 +1,8 @@
 //! Stores the settings needed to evaluate late inputs during the apply. Late inputs are values that
 //! are not persisted, such as ephemeral values and write-only arguments.
 
-use anneal_hcl_config::{InputValues, Loaded};
-use anneal_hcl_plan::Plan;
+use anneal_tf_modules::{InputValues, Loaded};
+use anneal_tf_plan::Plan;
 
 use super::changes::Changes;
 use super::{Run, Session};

@@ -1,13 +1,13 @@
 //! Compiles a refresh-only plan. Every resource keeps its stored definition, except that a resource
 //! without an object leaves the stack.
 
-use anneal_hcl_compile::{CompileOptions, compile_refresh};
-use anneal_hcl_plan::{Action, Plan, ResourceChange};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::Value;
-use anneal_planner::configuration::{
+use anneal_changes::configuration::{
     InstanceAction, PlannedInstance, RecordedDrift, RefreshedInstance, StoredInstance, StoredStack,
 };
+use anneal_tf_compile::{CompileOptions, compile_refresh};
+use anneal_tf_plan::{Action, Plan, ResourceChange};
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::Value;
 
 use super::Session;
 use super::changes::Changes;

@@ -4,11 +4,11 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::address::ProviderAddress;
-use anneal_hcl_host::providers::read_lock_file;
-use anneal_hcl_host::sources::Reader;
-use anneal_hcl_plan::Plan;
-use anneal_hcl_syntax::Source;
+use anneal_tf_modules::address::ProviderAddress;
+use anneal_tf_plan::Plan;
+use anneal_tf_plan_io::providers::read_lock_file;
+use anneal_tf_plan_io::sources::Reader;
+use anneal_tf_syntax::Source;
 
 use super::changes::Changes;
 use super::{Run, Session};

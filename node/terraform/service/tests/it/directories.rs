@@ -3,10 +3,10 @@
 use std::fs::{self, File};
 use std::time::SystemTime;
 
-use anneal_configuration::WorkingDirectories;
 use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_submission::SubmitError;
+use anneal_tf_service::WorkingDirectories;
 
 use crate::project::{CLUSTER, HOST, Project, actions, assert_invalid, assert_stale, text};
 

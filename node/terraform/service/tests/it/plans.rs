@@ -1,6 +1,6 @@
 //! The actions that a plan shows.
 
-use anneal_planner::configuration::InstanceAction;
+use anneal_changes::configuration::InstanceAction;
 use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_submission::SubmitError;

@@ -2,17 +2,17 @@
 
 use std::path::PathBuf;
 
-use anneal_configuration::{Configurations, Settings};
-use anneal_definition::{Files, Limits};
-use anneal_hcl_config::address::InstanceAddress;
-use anneal_planner::configuration::{
+use anneal_changes::configuration::{
     ConfigurationPlan, ConfigurationPlanner as _, ConfigurationRequest, InstanceAction, Purpose,
     StoredInstance, StoredStack,
 };
+use anneal_definition::{Files, Limits};
 use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_provider_core::{Sandbox, Seals};
 use anneal_submission::SubmitError;
+use anneal_tf_modules::address::InstanceAddress;
+use anneal_tf_service::{Configurations, Settings};
 use prost::Message;
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
-use anneal_hcl_plan::{
-    ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderObject, ReadRequest,
-    RefreshRequest, UpgradeRequest, ValidateRequest,
-};
-use anneal_hcl_value::{Type, Value};
 use anneal_terraform::plan::{normalised, proposed, redacted_plan_faults};
 use anneal_terraform::value::ValueExt as _;
 use anneal_terraform::wire::{self, ClientCapabilities, Deferred, DynamicValue, RawState};
 use anneal_terraform::{Client, SchemaKind, TERRAFORM_VERSION};
+use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
+use anneal_tf_plan::{
+    ImportRequest, MoveRequest, PlanRequest, PlannedObject, ProviderObject, ReadRequest,
+    RefreshRequest, UpgradeRequest, ValidateRequest,
+};
+use anneal_tf_value::{Type, Value};
 
 use super::lock;
 use super::plugin::{Schemas, TypedSchema};

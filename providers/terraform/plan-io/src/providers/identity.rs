@@ -1,12 +1,12 @@
 //! Converts Terraform resource identities between the planner's format and the plugin protocol. An
 //! identity is a set of provider-defined attributes that identifies a remote object.
 
-use anneal_hcl_plan::{ProviderObject, ResourceIdentity};
-use anneal_hcl_value::Value;
 use anneal_terraform::CallError;
 use anneal_terraform::wire::{
     IdentitySchema, ResourceIdentityData, UpgradeResourceIdentityRequest,
 };
+use anneal_tf_plan::{ProviderObject, ResourceIdentity};
+use anneal_tf_value::Value;
 
 use super::response::Reporter;
 use super::session::Session;

@@ -5,8 +5,6 @@ use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use anneal_hcl_config::address::ProviderAddress;
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
 use anneal_provider_core::provider_log::ProviderLog;
 use anneal_provider_core::{Companion, default_host_dir};
 use anneal_terraform::FileAccess;
@@ -14,6 +12,8 @@ use anneal_terraform::install::{
     Address, Constraint, Error, Origin, ProviderSources, Requirement, SelectedProvider,
     lock_platforms, resolve,
 };
+use anneal_tf_modules::address::ProviderAddress;
+use anneal_tf_syntax::{Diagnostic, Diagnostics};
 use futures_util::future::join_all;
 use serde::Deserialize as _;
 

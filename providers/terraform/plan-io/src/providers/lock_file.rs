@@ -7,11 +7,11 @@ use std::io::{self, Read as _};
 use std::path::Path;
 
 use anneal_atomic_file::{Durability, Options};
-use anneal_hcl_syntax::{
-    Block, Diagnostic, Diagnostics, Expr, MAX_SOURCE_BYTES, Source, has_errors, parse_native, quote,
-};
 use anneal_terraform::FileAccess;
 use anneal_terraform::install::{Address, LockedVersion};
+use anneal_tf_syntax::{
+    Block, Diagnostic, Diagnostics, Expr, MAX_SOURCE_BYTES, Source, has_errors, parse_native, quote,
+};
 
 /// The name of the dependency lock file in the root module.
 pub const LOCK_FILE: &str = ".terraform.lock.hcl";

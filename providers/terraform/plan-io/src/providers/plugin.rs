@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use anneal_hcl_value::schema::{FunctionSchema, Schema};
-use anneal_hcl_value::{Type, Value};
 use anneal_provider_core::activity::{Activity, Operation};
 use anneal_terraform::install::{ProviderPackage, Requirement, SelectedProvider, resolve};
 use anneal_terraform::wire::Empty;
 use anneal_terraform::{ChildPlugin, PluginLease, ReadSource, SchemaCache, SchemaKind, schema_key};
+use anneal_tf_value::schema::{FunctionSchema, Schema};
+use anneal_tf_value::{Type, Value};
 use tokio::sync::OnceCell;
 
 use super::install::{PluginOptions, Sources, explain};

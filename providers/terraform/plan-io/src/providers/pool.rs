@@ -7,10 +7,10 @@ use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
-use anneal_hcl_syntax::{Diagnostic, Diagnostics};
-use anneal_hcl_value::Value;
 use anneal_provider_core::provider_log::ProviderLog;
 use anneal_terraform::{PluginLease, PluginSandbox, runs_programs};
+use anneal_tf_syntax::{Diagnostic, Diagnostics};
+use anneal_tf_value::Value;
 use futures_util::future::join_all;
 use tokio::runtime::Runtime;
 

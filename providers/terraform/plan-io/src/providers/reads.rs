@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_config::address::InstanceAddress;
 use anneal_terraform::wire::{DynamicValue, ReadResourceRequest, ReadResourceResponse};
+use anneal_tf_modules::address::InstanceAddress;
 
 /// Maximum total size of the states that a process keeps, which is enough for over 10,000 typical
 /// cloud objects. Further objects are read again.

@@ -1,9 +1,9 @@
 //! Collects the diagnostics of a provider call into a response for the planner.
 
-use anneal_hcl_plan::{ProviderDiagnostic, Response};
-use anneal_hcl_syntax::Severity;
-use anneal_hcl_value::{Path, Step};
 use anneal_terraform::wire::{self, AttributePath, Selector};
+use anneal_tf_plan::{ProviderDiagnostic, Response};
+use anneal_tf_syntax::Severity;
+use anneal_tf_value::{Path, Step};
 
 /// Collects the errors and warnings from a call to a provider plugin.
 #[derive(Default)]

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use anneal_hcl_value::Value;
 use anneal_terraform::wire::{
     CloseEphemeralResourceRequest, Diagnostic, IdentitySchema, RenewEphemeralResourceRequest,
     RenewalTime, Severity,
 };
 use anneal_terraform::{CallError, ChildPlugin, ReadSource};
+use anneal_tf_value::Value;
 use tokio::sync::OnceCell;
 
 use super::lock;

@@ -3,8 +3,8 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use anneal_hcl_functions::{FileError, Host as _};
-use anneal_hcl_host::files::{LocalHost, Phase};
+use anneal_tf_functions::{FileError, Host as _};
+use anneal_tf_plan_io::files::{LocalHost, Phase};
 
 use crate::project::Project;
 

@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::symlink;
 
-use anneal_hcl_host::providers::{InitReport, LOCK_FILE, Plugins, init};
+use anneal_tf_plan_io::providers::{InitReport, LOCK_FILE, Plugins, init};
 
 use crate::project::{PROVIDER, Project, add_package, assert_fails, requires};
 

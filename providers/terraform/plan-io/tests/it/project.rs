@@ -4,12 +4,12 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
-use anneal_hcl_config::address::ProviderAddress;
-use anneal_hcl_host::providers::{InitReport, LOCK_FILE, PluginOptions, Requirements, init};
-use anneal_hcl_syntax::Diagnostics;
 use anneal_provider_core::{Companion, Sandbox, SandboxSettings};
 use anneal_terraform::FileAccess;
 use anneal_terraform::install::Platform;
+use anneal_tf_modules::address::ProviderAddress;
+use anneal_tf_plan_io::providers::{InitReport, LOCK_FILE, PluginOptions, Requirements, init};
+use anneal_tf_syntax::Diagnostics;
 use tempfile::TempDir;
 
 pub(crate) const PROVIDER: &str = "example.test/acme/box";

@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use anneal_hcl_config::address::ProviderAddress;
-use anneal_hcl_host::providers::{PluginPool, Plugins, Requirements, StoredPluginBuilds, init};
-use anneal_hcl_plan::Providers as _;
-use anneal_hcl_value::{Type, Value};
+use anneal_tf_modules::address::ProviderAddress;
+use anneal_tf_plan::Providers as _;
+use anneal_tf_plan_io::providers::{PluginPool, Plugins, Requirements, StoredPluginBuilds, init};
+use anneal_tf_value::{Type, Value};
 use serde_json::Value as Json;
 
 use crate::project::{PROVIDER, Project, add_package, assert_fails, provider, requires};

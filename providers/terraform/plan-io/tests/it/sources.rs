@@ -2,8 +2,8 @@
 
 use std::os::unix::fs::symlink;
 
-use anneal_hcl_host::sources::Reader;
-use anneal_hcl_syntax::{Diagnostic, MAX_SOURCE_BYTES};
+use anneal_tf_plan_io::sources::Reader;
+use anneal_tf_syntax::{Diagnostic, MAX_SOURCE_BYTES};
 
 use crate::project::{Project, assert_fails};
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use anneal_hcl_value::version::VersionConstraints;
+use anneal_tf_value::version::VersionConstraints;
 use semver::Version;
 use serde::{Deserialize, Serialize};
 

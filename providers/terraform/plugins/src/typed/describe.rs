@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_value::Name;
 use anneal_provider_core::{
     AttributeSchema, Kind, Nested, OnChange, PropertySchema, ReadOnly, Reference, TypeSchema, When,
 };
+use anneal_tf_value::Name;
 
 use crate::schema::ID;
 use crate::schema::{Attribute, AttributeKind, Members, NestedBlock, Nesting, Schema};

@@ -1,8 +1,8 @@
 //! Restores the Terraform type of a JSON value whose schema allows any type. JSON alone is
 //! ambiguous: for example, an array could be a list, a set or a tuple.
 
-use anneal_hcl_value::json::decode_type;
 use anneal_provider_core::{PropertyPath, Step};
+use anneal_tf_value::json::decode_type;
 use serde_json::Value as Json;
 
 use super::ConfigBuilder;

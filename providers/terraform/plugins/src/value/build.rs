@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-use anneal_hcl_value::Name;
+use anneal_tf_value::Name;
 
 use super::{Type, Value};
 

@@ -1,8 +1,8 @@
 //! Decodes MessagePack values from providers, guided by the expected type. Errors include the path
 //! of the invalid value.
 
-use anneal_hcl_value::{Name, Number};
 use anneal_provider_core::Step;
+use anneal_tf_value::{Name, Number};
 use rmp::Marker;
 use rmp::decode;
 

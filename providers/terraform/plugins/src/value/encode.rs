@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use anneal_hcl_value::{Name, Number, Refinement};
 use anneal_provider_core::Step;
+use anneal_tf_value::{Name, Number, Refinement};
 use rmp::encode;
 
 use super::{Data, Entries, Malformed, Type, TypeExt as _, Value};

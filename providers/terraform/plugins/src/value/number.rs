@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use anneal_hcl_value::Number;
+use anneal_tf_value::Number;
 
 /// Maximum number of digits. Without a limit, expanding `1e999999999` would exhaust memory.
 const DIGITS_MAX: i64 = 2000;

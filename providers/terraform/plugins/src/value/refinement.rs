@@ -1,7 +1,7 @@
 //! Encodes and decodes refinements: facts about an unknown value, such as "not null" or a string
 //! prefix. The encoding is a MessagePack map with integer keys.
 
-use anneal_hcl_value::{Bound, Refinement};
+use anneal_tf_value::{Bound, Refinement};
 use rmp::{decode, encode};
 
 use super::Malformed;

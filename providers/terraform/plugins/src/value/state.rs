@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use anneal_hcl_value::Name;
 use anneal_provider_core::Step;
+use anneal_tf_value::Name;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 

@@ -231,7 +231,7 @@ fn invalid_type_is_an_error() {
 
 #[test]
 fn refinements_round_trip() {
-    use anneal_hcl_value::{Bound, Refinement};
+    use anneal_tf_value::{Bound, Refinement};
     let refined = |ty, refinement| Value::unknown_with(ty, refinement);
     let none = Refinement::default;
     for (value, bytes) in [

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_hcl_compile::{InstanceRecord, is_auxiliary};
-use anneal_hcl_config::address::{InstanceAddress, ResourceMode};
+use anneal_tf_compile::{InstanceRecord, is_auxiliary};
+use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
 
 use super::StoredObject;
 

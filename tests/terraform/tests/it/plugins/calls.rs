@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use anneal_hcl_config::address::ResourceMode;
-use anneal_hcl_plan::{
+use anneal_tf_modules::address::ResourceMode;
+use anneal_tf_plan::{
     ImportRequest, MoveRequest, ReadRequest, RefreshRequest, UpgradeRequest, ValidateRequest,
 };
 

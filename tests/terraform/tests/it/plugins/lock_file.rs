@@ -1,6 +1,6 @@
 //! Tests reading and writing `.terraform.lock.hcl`.
 
-use anneal_hcl_host::providers::{LOCK_FILE, init};
+use anneal_tf_plan_io::providers::{LOCK_FILE, init};
 
 use super::*;
 

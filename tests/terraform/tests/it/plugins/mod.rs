@@ -10,16 +10,16 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use anneal_hcl_config::address::{
-    InstanceAddress, InstanceKey, ModulePath, ProviderAddress, ProviderConfigAddress,
-};
-use anneal_hcl_host::providers::{PluginOptions, Plugins, Requirements};
-use anneal_hcl_plan::{PlanRequest, ProviderInstance, ProviderObject, Providers as _, Response};
-use anneal_hcl_value::{Type, Value};
 use anneal_provider::Companion;
 use anneal_terraform::install::Platform;
 use anneal_terraform::value::ValueExt as _;
 use anneal_test_support::write_executable;
+use anneal_tf_modules::address::{
+    InstanceAddress, InstanceKey, ModulePath, ProviderAddress, ProviderConfigAddress,
+};
+use anneal_tf_plan::{PlanRequest, ProviderInstance, ProviderObject, Providers as _, Response};
+use anneal_tf_plan_io::providers::{PluginOptions, Plugins, Requirements};
+use anneal_tf_value::{Type, Value};
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 

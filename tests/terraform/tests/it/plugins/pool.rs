@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anneal_hcl_host::providers::{PluginPool, PoolLimits, StoredPluginBuilds};
 use anneal_terraform::install::{ProviderSources, installed};
 use anneal_test_support::{TEST_TIMEOUT, eventually};
+use anneal_tf_plan_io::providers::{PluginPool, PoolLimits, StoredPluginBuilds};
 
 use super::*;
 use crate::host::kill;

@@ -8,11 +8,11 @@ use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, RequestId, StackName};
-use anneal_tfconfig::origin::{
+use anneal_tf_compatible_cli::text::Applied;
+use anneal_tf_workdir::origin::{
     BackendPrecondition, LOCAL_STATE, LOCAL_STATE_HINT, Origin, Stage, StartMode,
 };
-use anneal_tfconfig::run::{add_ephemeral_variables, origin_of_plan, relocate_plan};
-use anneal_tofu::text::Applied;
+use anneal_tf_workdir::run::{add_ephemeral_variables, origin_of_plan, relocate_plan};
 
 use super::change::{Change, has_setting};
 use super::guard::{self, Source};
@@ -139,7 +139,7 @@ pub(in crate::command::plan) async fn apply_saved(
         return Err(Failure::Usage(problem.into()));
     }
     check_workspace(settings.map_or("", |settings| &settings.workspace), path)?;
-    let usage = anneal_tfconfig::usage::Usage {
+    let usage = anneal_tf_workdir::usage::Usage {
         providers: saved.providers.clone(),
         writes_files: saved.writes_files,
         shell_variables: Default::default(),

@@ -7,13 +7,15 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, StackName, Text, v1};
-use anneal_tfconfig::identity::{
+use anneal_tf_workdir::identity::{
     Choice, INCOMPLETE_BACKEND, Related, StackIdentity, conflicting_workspace, is_link_tag,
     state_directory,
 };
-use anneal_tfconfig::origin::{BackendPrecondition, LOCAL_STATE, Origin, StartMode, is_import_tag};
-use anneal_tfconfig::publishing;
-use anneal_tfconfig::run::{RequestOptions, StorableVariables};
+use anneal_tf_workdir::origin::{
+    BackendPrecondition, LOCAL_STATE, Origin, StartMode, is_import_tag,
+};
+use anneal_tf_workdir::publishing;
+use anneal_tf_workdir::run::{RequestOptions, StorableVariables};
 
 use self::start::Start;
 use super::returned::ReturnedFiles;
@@ -52,7 +54,7 @@ pub(super) struct Change {
     /// Set if the existing local state must not receive a new stack.
     creation_refusal: Option<Failure>,
     pub(super) stack_exists: bool,
-    pub(super) usage: anneal_tfconfig::usage::Usage,
+    pub(super) usage: anneal_tf_workdir::usage::Usage,
     pub(super) files: ReturnedFiles,
     /// The setting that rules out a plan file, which Anneal cannot encrypt.
     pub(super) encryption: Option<&'static str>,

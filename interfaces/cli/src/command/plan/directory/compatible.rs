@@ -1,9 +1,9 @@
 //! Ends an apply of the OpenTofu-compatible command line with the lines that wrappers parse.
 
 use anneal_client::{ConfigurationRequest, v1};
-use anneal_tfconfig::origin::{LOCAL_STATE, LOCAL_STATE_HINT};
-use anneal_tfconfig::outputs;
-use anneal_tofu::text::{Applied, NOTHING_TO_DESTROY};
+use anneal_tf_compatible_cli::text::{Applied, NOTHING_TO_DESTROY};
+use anneal_tf_workdir::origin::{LOCAL_STATE, LOCAL_STATE_HINT};
+use anneal_tf_workdir::outputs;
 
 use super::change::{Change, has_setting};
 use crate::command::configuration::{fetch_outputs, find_stack};

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use anneal_client::{Goal, RequestId, v1};
-use anneal_tfconfig::origin::Stage;
-use anneal_tfconfig::publishing;
+use anneal_tf_workdir::origin::Stage;
+use anneal_tf_workdir::publishing;
 
 use super::apply::{note, staleness};
 use super::change::Change;

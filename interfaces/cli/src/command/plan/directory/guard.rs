@@ -4,10 +4,10 @@
 use std::path::Path;
 
 use anneal_client::{Client, Read, StackName, v1};
-use anneal_tfconfig::origin::{
+use anneal_tf_workdir::origin::{
     BackendPrecondition, Clearance, Origin, Stage, StartMode, Survey, depends_on_backend,
 };
-use anneal_tfconfig::run::{is_configuration, origin_of_stack};
+use anneal_tf_workdir::run::{is_configuration, origin_of_stack};
 
 use crate::client_error::failure;
 use crate::command::configuration::{Variables, find_stack, invocation, refused};

@@ -1,7 +1,7 @@
 //! Prints the plans and diagnostics of a configuration, which may come from a remote member.
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, v1};
-use anneal_tfconfig::origin::{LOCAL_STATE, LOCAL_STATE_HINT, creation_note};
+use anneal_tf_workdir::origin::{LOCAL_STATE, LOCAL_STATE_HINT, creation_note};
 
 use super::change::{Change, has_setting};
 use crate::cli::OutputChoice;
@@ -91,7 +91,8 @@ pub(in crate::command::plan) fn write_text(
     document: &[u8],
     has_color: bool,
 ) -> Outcome {
-    let text = anneal_tofu::text::plan(ctx.compatible, &String::from_utf8_lossy(document));
+    let text =
+        anneal_tf_compatible_cli::text::plan(ctx.compatible, &String::from_utf8_lossy(document));
     let mut parts = text.split("\x1b[");
     out.text(parts.next().unwrap_or_default())?;
     for part in parts {

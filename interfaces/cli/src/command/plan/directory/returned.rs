@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use anneal_client::{Client, ConfigurationPlan, ConfigurationRequest, Error, v1};
-use anneal_tfconfig::checkout::Checkout;
+use anneal_tf_workdir::checkout::Checkout;
 use bytes::Bytes;
 
 use crate::client_error::failure;

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use anneal_client::{Client, v1};
-use anneal_tfconfig::origin::{BackendPrecondition, Origin, REVIEW_HINT, Stage};
-use anneal_tfconfig::run::origin_of_plan;
+use anneal_tf_workdir::origin::{BackendPrecondition, Origin, REVIEW_HINT, Stage};
+use anneal_tf_workdir::run::origin_of_plan;
 
 use super::guard;
 use crate::command::configuration::{self, Variables};

@@ -5,8 +5,8 @@ use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use anneal_hcl_syntax::Diagnostic;
 use anneal_proto::v1::inventory_entry::Kind;
+use anneal_tf_syntax::Diagnostic;
 
 use super::{Selection, is_absent, unreadable};
 use crate::upload::ignore::{IGNORE_FILE, Rules, names_below};

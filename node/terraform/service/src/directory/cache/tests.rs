@@ -6,8 +6,8 @@ use std::io::{Read, Write};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
+use anneal_changes::configuration::{Bundle, FileStorage};
 use anneal_definition::Files;
-use anneal_planner::configuration::{Bundle, FileStorage};
 use anneal_proto::v1;
 use tempfile::TempDir;
 

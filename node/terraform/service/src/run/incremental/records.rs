@@ -1,8 +1,8 @@
 //! Computes and looks up the digests in [`ModuleRecords`].
 
-use anneal_hcl_config::address::InstanceKey;
-use anneal_hcl_plan::Plan;
-use anneal_planner::configuration::{ModuleRecords, StoredStack};
+use anneal_changes::configuration::{ModuleRecords, StoredStack};
+use anneal_tf_modules::address::InstanceKey;
+use anneal_tf_plan::Plan;
 
 use crate::record::Record;
 

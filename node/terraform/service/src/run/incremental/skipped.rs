@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use anneal_changes::configuration::{OmittedModules, StoredModule, StoredStack};
 use anneal_definition::provider::{PLUGIN_KEY, ProviderConfig};
 use anneal_definition::{KnownValue, Lookup};
-use anneal_hcl_compile::{InstanceRecord, condition_provider, stored_attribute};
-use anneal_hcl_config::address::{
+use anneal_terraform::PortableState;
+use anneal_tf_compile::{InstanceRecord, condition_provider, stored_attribute};
+use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ResourceAddress,
 };
-use anneal_hcl_host::providers::StoredPluginBuilds;
-use anneal_hcl_plan::{Omitted, OmittedState, ProviderInstance};
-use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Marks, Path, Type, Value, json};
-use anneal_planner::configuration::{OmittedModules, StoredModule, StoredStack};
-use anneal_terraform::PortableState;
+use anneal_tf_plan::{Omitted, OmittedState, ProviderInstance};
+use anneal_tf_plan_io::providers::StoredPluginBuilds;
+use anneal_tf_syntax::Diagnostic;
+use anneal_tf_value::{Marks, Path, Type, Value, json};
 
 use crate::run::PluginBuilds;
 use crate::stored::managed_address;

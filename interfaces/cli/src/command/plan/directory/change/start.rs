@@ -1,8 +1,8 @@
 //! Consults Terraform's backend about the objects with which a new stack starts.
 
 use anneal_client::{Client, ConfigurationPlan, StackName, Text, v1};
-use anneal_tfconfig::identity::Refusal;
-use anneal_tfconfig::origin::{
+use anneal_tf_workdir::identity::Refusal;
+use anneal_tf_workdir::origin::{
     EMPTY_BACKEND_TAG, ImportableState, Stage, StartMode, Version, is_import_tag,
 };
 
