@@ -3,10 +3,10 @@
 
 pub use anneal_changes::configuration::ConfigurationPlan;
 use anneal_changes::configuration::{ConfigurationRequest, IncrementalPlans, Purpose};
+use anneal_changes::submission::SubmitError;
 use anneal_definition::{Files, Limits};
 use anneal_proto::v1;
 use anneal_provider::{Sandbox, Seals, default_host_dir};
-use anneal_submission::SubmitError;
 use anneal_tf_service::{Configurations, Settings};
 
 /// Plans the configuration in the header's `local_directory` for a stack that does not exist yet.

@@ -81,12 +81,12 @@ pub use telemetry as seen;
 
 /// Compilation and submission of templates.
 pub mod submit {
-    pub use anneal_changes::submitter::{ChangeContext, RollbackTarget, SubmitOutcome, Submitter};
-    pub use anneal_submission::{
+    pub use anneal_changes::submission::{
         Claim, Compiler, ConstraintCheckers, ConstraintChecks, ConstraintResults, CurrentStack,
         DesiredPage, InvalidTemplate, Pool, PreparedChange, ReceivedSubmission, StackReader,
         SubmissionReceiver, SubmitError, SubmittedFile, TooLarge, Unavailable, ValidatedTemplate,
         author, catalog, check_name, is_by_cluster, namespace, plan_id, request_id,
         rollback_difference, stage::MAX_IMPORT_STATE_BYTES, with_effects,
     };
+    pub use anneal_changes::submitter::{ChangeContext, RollbackTarget, SubmitOutcome, Submitter};
 }

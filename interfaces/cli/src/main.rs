@@ -18,6 +18,7 @@ compile_error!(
 );
 
 mod author;
+mod certificates;
 mod cli;
 mod client_error;
 mod command;
@@ -28,6 +29,8 @@ mod follow;
 mod interrupt;
 mod limits;
 mod locate;
+#[cfg(feature = "server")]
+mod member;
 #[cfg(feature = "jemalloc")]
 mod memory;
 mod misspelling;
@@ -51,9 +54,9 @@ use std::process::ExitCode;
 
 use anneal_output::{self as output, address, duration, exit, log};
 #[cfg(feature = "openstack")]
-use anneal_server::tenants;
+use member::tenants;
 #[cfg(feature = "server")]
-use anneal_server::{encryption_key, member_error, providers, start_process, traces};
+use member::{encryption_key, member_error, providers, start_process, traces};
 #[cfg(not(feature = "server"))]
 use no_server::{providers, start_process};
 

@@ -1,4 +1,4 @@
-//! Replaces `anneal_server` in the client.
+//! Replaces `crate::member` in the client.
 
 use crate::exit::Failure;
 

@@ -1,10 +1,10 @@
 //! Converts rejections and operational errors to gRPC statuses with error details. The mapping to
 //! status codes is defined here.
 
+use anneal_changes::submission::{STACK_CHANGED, SubmitError, Unavailable, from_read_error};
 use anneal_proto::v1;
 use anneal_statemachine::outcome::Rejection;
 use anneal_store::replica::{MembershipError, ReadError};
-use anneal_submission::{STACK_CHANGED, SubmitError, Unavailable, from_read_error};
 use prost::Message as _;
 use tonic::{Code, Status};
 
@@ -198,8 +198,8 @@ pub(crate) fn storage_error_status(error: impl std::fmt::Display) -> Status {
 
 #[cfg(test)]
 mod tests {
+    use anneal_changes::submission::InvalidTemplate;
     use anneal_statemachine::id::Revision;
-    use anneal_submission::InvalidTemplate;
 
     use super::*;
 

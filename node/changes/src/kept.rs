@@ -12,12 +12,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+use crate::submission::{CurrentStack, PAGE, ReceivedSubmission, StackReader as _, predecessor};
 use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_resource::credentials;
 use anneal_statemachine::row::{InstanceConsent, InstanceExtras, InstanceRow, Role};
 use anneal_store::replica::Replica;
-use anneal_submission::{CurrentStack, PAGE, ReceivedSubmission, StackReader as _, predecessor};
 use prost::Message as _;
 use tokio::{runtime::Handle, task::AbortHandle};
 

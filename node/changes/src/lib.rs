@@ -1,11 +1,13 @@
-//! The planner previews or proposes the changes that `anneal-submission` prepares.
+//! Turns a request into a change of a stack: compiles it, previews it, and proposes it.
 //!
-//! [`preview`] predicts the effects of a template's change, [`configuration`] converts the plan of
-//! a Terraform configuration into a change, and [`submitter`] runs both on the leader. This crate
-//! does not depend on engines, leases or gRPC services, and never modifies an external object.
+//! [`submission`] receives a template and compares it with the stored stack, [`preview`] predicts
+//! the effects of that change, [`configuration`] converts the plan of a Terraform configuration into
+//! a change, and [`submitter`] runs them on the leader. This crate does not depend on engines,
+//! leases or gRPC services, and never modifies an external object.
 
 pub mod configuration;
 mod isolation;
 mod kept;
 pub mod preview;
+pub mod submission;
 pub mod submitter;

@@ -11,6 +11,7 @@ use anneal_api::{
     access::{permit::worker_scope, revocation, sessions::Sessions},
     service,
 };
+use anneal_changes::submission::{Compiler, Pool};
 use anneal_changes::{preview::plan_cascade, submitter::Submitter};
 use anneal_definition::Frontend;
 use anneal_memory::MemoryMonitor;
@@ -23,7 +24,6 @@ use anneal_runtime::{
     plugins, worker,
 };
 use anneal_store::{files::FilesService, replica::Replica};
-use anneal_submission::{Compiler, Pool};
 use anneal_tf_service::{Configurations, Settings};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

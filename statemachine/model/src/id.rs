@@ -1,6 +1,6 @@
 //! Identifier types. Each numeric id is a newtype, so ids of different kinds cannot be mixed up.
 
-use anneal_collections::Key;
+use crate::collections::Key;
 use std::fmt;
 use std::sync::Arc;
 

@@ -5,6 +5,7 @@
 
 pub mod access;
 mod action;
+pub mod collections;
 pub mod command;
 pub mod digest;
 pub mod event;

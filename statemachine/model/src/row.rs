@@ -20,8 +20,8 @@ mod permit;
 mod stack;
 
 pub use crate::action::Action;
+pub use crate::collections::{IdSet, SharedDefault, Sparse};
 pub use crate::command::action_set::ActionSet;
-pub use anneal_collections::{IdSet, SharedDefault, Sparse};
 pub use audit::AuditRow;
 pub use cluster::ClusterRow;
 pub use consent::{
@@ -45,6 +45,7 @@ pub use stack::{
 };
 
 use crate::access;
+use crate::collections::sparse_fields;
 use crate::command::{
     ErrorClass, ExistingObject, Hook, Hooks, IdScope, PlanItem, Policy, Reference, StackOptions,
     TypeTraits,
@@ -55,7 +56,6 @@ use crate::id::{
 };
 use crate::record::{Record, RecordKey};
 use crate::row::outcome::Outcome;
-use anneal_collections::sparse_fields;
 use bytes::Bytes;
 
 /// A write or deletion of a row.

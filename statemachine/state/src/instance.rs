@@ -1,7 +1,7 @@
 //! The in-memory state of an instance, and the table of legal lifecycle transitions.
 
 use crate::resource::{RetryState, Slot};
-use anneal_collections::{SharedDefault, Sparse, sparse_fields};
+use anneal_model::collections::{SharedDefault, Sparse, sparse_fields};
 use anneal_model::row::{Action, InstanceRow, ObservedState};
 
 #[derive(Clone, Debug)]

@@ -40,7 +40,7 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub use anneal_collections::{DenseMap, EdgeIndex, Table};
+pub use anneal_model::collections::{DenseMap, EdgeIndex, Table};
 pub use blobs::Catalogue;
 pub use engine::Engine;
 pub use instance::Instance;

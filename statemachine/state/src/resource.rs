@@ -1,7 +1,7 @@
 //! The in-memory state of a resource.
 
 use crate::phase::Phase;
-use anneal_collections::{SharedDefault, Sparse, sparse_fields};
+use anneal_model::collections::{SharedDefault, Sparse, sparse_fields};
 use anneal_model::command::{ErrorClass, Policy, TypeTraits};
 use anneal_model::digest::Digest;
 use anneal_model::id::{InstanceId, ResourceId, Text};

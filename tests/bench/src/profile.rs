@@ -67,7 +67,7 @@ const FUNCTIONS: [(&str, &str); 26] = [
     ("anneal_template", "compile"),
     ("anneal_yaql::", "compile"),
     ("anneal_definition::", "compile"),
-    ("anneal_submission::", "compile"),
+    ("anneal_changes::submission::", "compile"),
     ("anneal_changes::submitter", "compile"),
     ("anneal_api::service", "client requests"),
     ("anneal_store::network", "replicate"),

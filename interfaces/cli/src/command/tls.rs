@@ -5,11 +5,11 @@ mod show;
 
 use std::path::{Path, PathBuf};
 
-use anneal_certificates::authority::{self, Authority};
-use anneal_certificates::host::Host;
-use anneal_certificates::pair::{CertificateFiles, IssuedCertificate};
-use anneal_certificates::subject::{self, CA_FILE_STEM, CertificateSubject, ROLES};
-use anneal_certificates::{describe, now, pem};
+use crate::certificates::authority::{self, Authority};
+use crate::certificates::host::Host;
+use crate::certificates::pair::{CertificateFiles, IssuedCertificate};
+use crate::certificates::subject::{self, CA_FILE_STEM, CertificateSubject, ROLES};
+use crate::certificates::{describe, now, pem};
 use anneal_request::check_namespace;
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, Args, Subcommand, value_parser};

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use anneal_certificates::subject::ROLES;
+use crate::certificates::subject::ROLES;
 use anneal_client::{NewToken, RequestId, v1};
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};

@@ -4,12 +4,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::member::{encryption_key, member_error, providers};
 use anneal_node::dispatch::StackGate;
 use anneal_node::member::{Config, Member, MemberError};
 use anneal_node::replica::{Replica, ReplicaConfig};
 use anneal_node::storage::directory::DirectoryError;
 use anneal_node::telemetry::alarms::STATE_LOCK_LEFT;
-use anneal_server::{encryption_key, member_error, providers};
 use anneal_tf_workdir::identity::{state_directory, state_directory_problem};
 
 use super::program::{self, ProgramLock};

@@ -4,9 +4,9 @@ mod scan;
 
 use std::sync::Arc;
 
+use crate::eval::function::Function;
 use anneal_definition::problem::Collector;
 use anneal_definition::{Files, Limits, Problems, SourceText};
-use anneal_template_eval::function::Function;
 
 use crate::environment::is_template_file;
 use crate::source::is_blank;

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::eval::{evaluate, evaluate_output, evaluate_partial};
 use anneal_definition::nested::{DeployedGroups, NestedView};
 use anneal_definition::{
     CompileIndex, Compiled, CompiledPatch, EvaluateError, Evaluated, EvaluatedOutput, Evaluator,
     Frontend, Incremental, Input, Limits, Locator, Lookup, ParameterValues, PartlyEvaluated,
     PatchInput, PatchedTemplate, Problems, RenderError, SourceText, StoredText,
 };
-use anneal_template_eval::{evaluate, evaluate_output, evaluate_partial};
 use serde_json::Value as Json;
 
 use crate::compile::blocks::compile_incremental;

@@ -1,9 +1,9 @@
 //! Lists the supported template versions and functions, and converts documents to JSON for clients
 //! that do not read YAML.
 
+use crate::eval::function::Function;
 use anneal_definition::problem::Collector;
 use anneal_definition::{Limits, budget};
-use anneal_template_eval::function::Function;
 use serde_json::Value as Json;
 
 use crate::compile::condition;

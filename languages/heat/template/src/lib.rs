@@ -22,6 +22,7 @@
 
 mod compile;
 mod environment;
+mod eval;
 mod field_path;
 mod files;
 mod frontend;
@@ -51,8 +52,8 @@ pub use anneal_definition::{
     PropertySchema, Reference, RenderError, Severity, SourceText, StackView, TypeSchema,
 };
 
+pub use crate::eval::{evaluate, evaluate_output, evaluate_partial};
 pub use anneal_definition::ProblemCode;
-pub use anneal_template_eval::{evaluate, evaluate_output, evaluate_partial};
 pub use compile::nested::{adopt_group, is_composite_type};
 pub use compile::{compile, inspect_nested};
 pub use files::{FileReference, files_used, folder_of, resolve_path, scan_files};

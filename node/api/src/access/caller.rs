@@ -6,6 +6,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
+use anneal_changes::submission::AUTHOR_LIMIT;
 use anneal_oidc::{Identity as OidcUser, Session, Verifier, is_oidc_token};
 use anneal_statemachine::{
     StateMachine,
@@ -16,7 +17,6 @@ use anneal_store::{
     network::{PeerCertificate, Tls, roles::CertificateRoles},
     replica::Replica,
 };
-use anneal_submission::AUTHOR_LIMIT;
 use anneal_telemetry::clock::{now_ms, unix_millis};
 use rustix::process::geteuid;
 use tonic::{

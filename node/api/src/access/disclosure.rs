@@ -3,8 +3,8 @@
 //! The caller's role sets the maximum disclosure level, and request flags select a level up to that
 //! maximum. No other module interprets `show_secrets` or `hide_values_only`.
 
+use anneal_changes::submission::namespace;
 use anneal_statemachine::access::Role;
-use anneal_submission::namespace;
 use tonic::{Request, Status};
 
 use super::{

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use anneal_changes::submission::namespace;
 pub use anneal_oidc::{Config, Error};
 use anneal_statemachine::access::{Grant, Role};
-use anneal_submission::namespace;
 use tonic::{Code, Status};
 
 use super::permit::unauthenticated;

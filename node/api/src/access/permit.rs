@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use anneal_changes::submission::namespace;
 use anneal_statemachine::access::Role;
 use anneal_store::attribution;
-use anneal_submission::namespace;
 use anneal_worker::scope::WorkerScope;
 use tonic::{Code, Extensions, Request, Status};
 

@@ -13,10 +13,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use anneal_changes::submission::read_parameters;
 use anneal_definition::Delegated;
 use anneal_statemachine::{StateMachine, level::Feature};
 use anneal_store::{cluster_id::descends_from, replica::Replica};
-use anneal_submission::read_parameters;
 use tokio::{task::spawn_blocking, time::sleep};
 
 use super::external_user::Identities;

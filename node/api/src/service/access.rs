@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use anneal_changes::submission::{SubmitError, author, namespace, request_id};
 use anneal_proto::v1::{self, access_client::AccessClient, access_server::Access};
 use anneal_statemachine::{
     access::{Grant, Revocation, Role, Token},
@@ -9,7 +10,6 @@ use anneal_statemachine::{
     digest::Digest,
     level::Feature,
 };
-use anneal_submission::{SubmitError, author, namespace, request_id};
 use anneal_telemetry::clock::now_ms;
 use tonic::{Request, Response, Status};
 

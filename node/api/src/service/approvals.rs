@@ -1,5 +1,6 @@
 //! Lists the actions that are held for approval, and releases them.
 
+use anneal_changes::submission::SubmitError;
 use anneal_mask::MASK;
 use anneal_proto::v1;
 use anneal_provider_core::shown_id;
@@ -9,7 +10,6 @@ use anneal_statemachine::{
     id::{InstanceId, StackId},
     outcome::HoldReason,
 };
-use anneal_submission::SubmitError;
 use anneal_telemetry::alarms::{APPROVAL_REQUIRED, STATE_LOCK_LEFT, STATE_NOT_PUBLISHED};
 use tonic::Status;
 

@@ -1,9 +1,9 @@
 //! Paginated reads of the audit log.
 
+use anneal_changes::submission::namespace;
 use anneal_proto::v1;
 use anneal_statemachine::row::{AuditRow, RowKey, RowValue};
 use anneal_store::replica::Replica;
-use anneal_submission::namespace;
 use tonic::Status;
 
 use crate::{access::permit::Permit, status::storage_error_status};

@@ -3,10 +3,12 @@
 //! Only the member that authenticates the caller has the caller's token. That member obtains the
 //! credentials, and forwards them to the leader with the request.
 
+use anneal_changes::submission::{
+    StackReader as _, SubmitError, namespace, values::stored_delegation,
+};
 use anneal_definition::Delegated;
 use anneal_proto::v1;
 use anneal_statemachine::{StateMachine, access::Role, id::Text, level::Feature};
-use anneal_submission::{StackReader as _, SubmitError, namespace, values::stored_delegation};
 use tonic::{Request, Status, metadata::MetadataValue};
 
 use super::{Api, reads::begin_read};

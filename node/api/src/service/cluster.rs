@@ -1,5 +1,6 @@
 //! The `Cluster` service: membership, status and cluster-wide operations.
 
+use anneal_changes::submission::{SubmitError, request_id};
 use anneal_proto::v1::{self, cluster_client::ClusterClient, cluster_server::Cluster};
 use anneal_runtime::queue;
 use anneal_statemachine::{
@@ -16,7 +17,6 @@ use anneal_store::{
         MemberView, MembershipError, ProposeError, RaiseError, ReadError, Role, blocking_members,
     },
 };
-use anneal_submission::{SubmitError, request_id};
 use anneal_telemetry::{clock::now_ms, totals::Totals};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status};

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use anneal_changes::submission::{is_by_cluster, values::has_hidden_parameters};
 use anneal_mask::MASK;
 use anneal_proto::v1::{self, events_server::Events};
 use anneal_provider_core::shown_id;
@@ -13,7 +14,6 @@ use anneal_statemachine::{
     row::{RevisionRow, RowKey, RowValue},
 };
 use anneal_store::replica::Rows;
-use anneal_submission::{is_by_cluster, values::has_hidden_parameters};
 use tonic::{Code, Request, Response, Status};
 
 use super::{

@@ -12,6 +12,10 @@ use std::{
     sync::Arc,
 };
 
+use anneal_changes::submission::{
+    PastDeclaration, StackReader as _, SubmitError, declaration_at, each_desired, read_fragment,
+    read_parameters, stored_head, template_link::user_tags,
+};
 use anneal_definition::{head_language, provider};
 use anneal_mask::MASK;
 use anneal_proto::v1;
@@ -22,10 +26,6 @@ use anneal_statemachine::{
     view::Phase,
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{
-    PastDeclaration, StackReader as _, SubmitError, declaration_at, each_desired, read_fragment,
-    read_parameters, stored_head, template_link::user_tags,
-};
 use anneal_template::{hide_defaults, is_nested};
 use bytes::Bytes;
 use futures_util::Stream;

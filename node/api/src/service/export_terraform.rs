@@ -7,13 +7,13 @@
 
 use std::collections::BTreeSet;
 
+use anneal_changes::submission::{StackReader as _, SubmitError, read_parameters};
 use anneal_statemachine::{
     command::ReplacementPolicy,
     digest::Digest,
     id::{StackId, Text},
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{StackReader as _, SubmitError, read_parameters};
 use anneal_template::{
     KnownValue, Lookup, PLUGIN_KEY, ParameterValues, ProviderConfig, evaluate_output,
     evaluate_partial, external_id,

@@ -3,12 +3,12 @@
 //! A server's attributes are stored before a floating IP is associated with the server. Heat reads
 //! the addresses again for each output. Anneal takes them from the stack's floating IP resources.
 
+use anneal_changes::submission::values::{StackValues, present_instance};
 use anneal_definition::{KnownValue, Lookup};
 use anneal_statemachine::{
     StateMachine,
     id::{ResourceId, Text},
 };
-use anneal_submission::values::{StackValues, present_instance};
 use serde_json::Value;
 
 const SERVER: &str = "OS::Nova::Server";

@@ -5,12 +5,12 @@
 
 use std::{future::Future, time::Duration};
 
+use anneal_changes::submission::Unavailable;
 use anneal_store::{
     attribution,
     network::{Addressee, Purpose},
     replica::{LeaderHint, LeadershipView, Replica},
 };
-use anneal_submission::Unavailable;
 use anneal_telemetry::traces;
 use tokio::time::timeout;
 use tonic::{

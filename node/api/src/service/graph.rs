@@ -1,13 +1,13 @@
 //! Streams the dependency graph of a stack, with nodes ordered by name. Rendering is left to the
 //! client.
 
+use anneal_changes::submission::PAGE;
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
     id::{ResourceId, StackId, Text},
 };
 use anneal_store::replica::Replica;
-use anneal_submission::PAGE;
 use futures_util::Stream;
 use tonic::Status;
 

@@ -1,13 +1,13 @@
 //! Reads the history of a resource group: whether a scaling policy has resized the group, and how
 //! often the group has been replaced. Neither can be derived from the group's resources.
 
+use anneal_changes::submission::{StackReader as _, SubmitError, read_parameters};
 use anneal_definition::{
     ParameterValues,
     nested::{ADDED_BY_ROLLOUT, LastScaling, RESOLVED_PREFIX, ROLLOUT_SUFFIX, generation},
 };
 use anneal_statemachine::{StateMachine, digest::Digest, id::StackId, row::LastAction};
 use anneal_store::replica::Replica;
-use anneal_submission::{StackReader as _, SubmitError, read_parameters};
 
 /// The scaling and replacement history of a group.
 #[derive(Default)]

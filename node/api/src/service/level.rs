@@ -3,6 +3,7 @@
 //!
 //! Nested templates and groups appear as entries even if they have no resource row of their own.
 
+use anneal_changes::submission::{StackReader as _, SubmitError, read_fragment};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
@@ -14,7 +15,6 @@ use anneal_statemachine::{
     view::Phase,
 };
 use anneal_store::replica::Rows;
-use anneal_submission::{StackReader as _, SubmitError, read_fragment};
 use tonic::Status;
 
 use super::{

@@ -1,9 +1,9 @@
 //! Lists stacks by name or by creation time. Details are computed only for the stacks on the
 //! requested page.
 
+use anneal_changes::submission::{namespace, stored_head};
 use anneal_proto::v1;
 use anneal_statemachine::{StateMachine, access::Role, id::StackId, view::StackView};
-use anneal_submission::{namespace, stored_head};
 use tonic::{Code, Status};
 
 use super::{

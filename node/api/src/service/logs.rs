@@ -10,6 +10,10 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
+use anneal_changes::submission::{
+    Unavailable, read_parameters,
+    values::{SecretScope, StackValues},
+};
 use anneal_mask::SecretSet;
 use anneal_proto::v1::{self, resources_client::ResourcesClient};
 use anneal_provider_core::{Logs, LogsRequest, Values as Properties};
@@ -21,10 +25,6 @@ use anneal_statemachine::{
     id::{InstanceId, ResourceId, StackId},
 };
 use anneal_store::replica::{Replica, Rows};
-use anneal_submission::{
-    Unavailable, read_parameters,
-    values::{SecretScope, StackValues},
-};
 use tonic::{Code, Request, Response, Status};
 
 use super::{

@@ -4,6 +4,7 @@ mod impact;
 
 use std::collections::BTreeSet;
 
+use anneal_changes::submission::{SubmitError, namespace, request_id};
 use anneal_policy::{Policy, Usage, complete_rules};
 use anneal_proto::v1::{self, namespaces_client::NamespacesClient, namespaces_server::Namespaces};
 use anneal_resource::credentials::{IDENTITY_MARKER, renew_marker};
@@ -16,7 +17,6 @@ use anneal_statemachine::{
     outcome::Rejection,
     record::{RecordAudit, RecordKey, RecordKind, RecordWrite},
 };
-use anneal_submission::{SubmitError, namespace, request_id};
 use prost::Message;
 use tonic::{Code, Request, Response, Status};
 

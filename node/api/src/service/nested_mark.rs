@@ -1,9 +1,9 @@
 //! Validates a request to mark a nested template or group as healthy or unhealthy. The request
 //! applies to every object inside.
 
+use anneal_changes::submission::SubmitError;
 use anneal_changes::submitter::ChangeContext;
 use anneal_statemachine::{StateMachine, id::Text, level::Feature};
-use anneal_submission::SubmitError;
 
 /// Maximum number of resources that a request can mark as healthy or unhealthy. A single log entry
 /// updates them all, and that entry must be quick to apply.

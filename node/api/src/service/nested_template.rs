@@ -1,9 +1,9 @@
 //! Presents a nested template as a stack with its own description, parameters and outputs.
 
+use anneal_changes::submission::{StackReader as _, SubmitError};
 use anneal_mask::MASK;
 use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
-use anneal_submission::{StackReader as _, SubmitError};
 use serde_json::Value;
 use tonic::Status;
 

@@ -1,6 +1,10 @@
 //! Heat-compatible operations other than stack updates: snapshots, health marks, recorded checks,
 //! tag filters and deleted stacks.
 
+use anneal_changes::submission::{
+    Operation, StackReader as _, SubmitError, kept_snapshot_data, namespace, request_id,
+    require_operation,
+};
 use anneal_changes::submitter::{ChangeContext, NO_SNAPSHOT};
 use anneal_proto::v1;
 use anneal_runtime::observe::DriftReport;
@@ -11,10 +15,6 @@ use anneal_statemachine::{
     level::Feature,
     outcome::Rejection,
     view::Phase,
-};
-use anneal_submission::{
-    Operation, StackReader as _, SubmitError, kept_snapshot_data, namespace, request_id,
-    require_operation,
 };
 use tonic::{Response, Status};
 use uuid::Uuid;

@@ -1,5 +1,6 @@
 //! Evaluates stack outputs on demand from the resources' current attributes.
 
+use anneal_changes::submission::values::{SecretScope, StackValues, present_instance};
 use anneal_definition::{EvaluatedOutput, Evaluator, KnownValue, Lookup, nested::NestedView};
 use anneal_mask::mask_pointers;
 use anneal_policy::Policy;
@@ -11,7 +12,6 @@ use anneal_statemachine::{
     view::{Phase, Status},
 };
 use anneal_store::replica::Replica;
-use anneal_submission::values::{SecretScope, StackValues, present_instance};
 use serde_json::Value as Json;
 
 use super::redact::{LoadingLookup, Redactor};

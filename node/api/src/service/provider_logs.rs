@@ -21,8 +21,8 @@ pub(super) async fn read(
 ) -> Result<v1::ProviderLogsReply, Status> {
     let was_forwarded = is_forwarded(replica, request.metadata())?;
     let message = authorize(request)?;
-    let namespace = anneal_submission::namespace(&message.namespace).map_err(to_status)?;
-    anneal_submission::check_name("stack name", &message.name).map_err(to_status)?;
+    let namespace = anneal_changes::submission::namespace(&message.namespace).map_err(to_status)?;
+    anneal_changes::submission::check_name("stack name", &message.name).map_err(to_status)?;
     let level = provider_log::Level::parse(&message.level);
     if (level.is_none() && !message.level.is_empty()) || message.reader.len() > MAX_READER_BYTES {
         return Err(Status::invalid_argument(

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use anneal_changes::submission::Unavailable;
 use anneal_store::replica::{LeadershipView, ReadError, Replica};
-use anneal_submission::Unavailable;
 use tokio::time::timeout;
 use tonic::Status;
 

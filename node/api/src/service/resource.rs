@@ -6,6 +6,7 @@ mod secret_ids;
 
 use std::collections::BTreeSet;
 
+use anneal_changes::submission::values::is_secret_by_type;
 use anneal_definition::body::external_id;
 use anneal_mask::MASK;
 use anneal_proto::v1;
@@ -21,7 +22,6 @@ use anneal_statemachine::{
     view::{InstanceView, Phase, ResourceView, SyncStatus},
 };
 use anneal_store::replica::{Replica, Rows};
-use anneal_submission::values::is_secret_by_type;
 
 use self::last_action::last_action;
 pub(crate) use self::secret_ids::is_secret_id;

@@ -1,6 +1,7 @@
 //! The `Resources` service.
 
 use anneal_changes::preview::preview_import;
+use anneal_changes::submission::{SubmitError, imports_from_proto};
 use anneal_proto::v1::{
     self, resolve_request::Verdict, resources_client::ResourcesClient, resources_server::Resources,
 };
@@ -9,7 +10,6 @@ use anneal_statemachine::{
     command::CommandKind,
     id::{InstanceId, StackId, Text},
 };
-use anneal_submission::{SubmitError, imports_from_proto};
 use tonic::{Request, Response, Status};
 
 use super::{

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
+use anneal_changes::submission::Unavailable;
 use anneal_proto::v1::{self, resources_client::ResourcesClient};
 use anneal_provider_core::Prior;
-use anneal_submission::Unavailable;
 use tonic::{Code, Request, Response, Status};
 
 use super::{

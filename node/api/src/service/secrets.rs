@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use anneal_changes::submission::{SubmitError, namespace, request_id};
 use anneal_proto::v1::{self, secrets_client::SecretsClient, secrets_server::Secrets};
 use anneal_resource::credentials;
 use anneal_statemachine::{
@@ -9,7 +10,6 @@ use anneal_statemachine::{
     command::CommandKind,
     record::{RecordAudit, RecordKey, RecordKind, RecordWrite},
 };
-use anneal_submission::{SubmitError, namespace, request_id};
 use bytes::Bytes;
 use tonic::{Code, Request, Response, Status};
 

@@ -1,8 +1,8 @@
 //! Reads and changes the cluster-wide settings that an administrator may choose.
 
+use anneal_changes::submission::SubmitError;
 use anneal_proto::v1;
 use anneal_statemachine::{command::CommandKind, id::RequestId, level::Feature};
-use anneal_submission::SubmitError;
 use tonic::Status;
 
 use super::Api;

@@ -1,13 +1,13 @@
 //! Reads a single stack, its outputs, or a single resource. Each read starts with the in-memory
 //! state, and then loads the details from storage.
 
-use anneal_changes::{configuration::publication, preview::given_properties};
-use anneal_proto::v1;
-use anneal_statemachine::id::StackId;
-use anneal_submission::{
+use anneal_changes::submission::{
     StackReader as _, SubmitError, stored_head,
     values::{SecretScope, StackValues},
 };
+use anneal_changes::{configuration::publication, preview::given_properties};
+use anneal_proto::v1;
+use anneal_statemachine::id::StackId;
 use tonic::Status;
 
 use super::{

@@ -1,6 +1,7 @@
 //! The `Signals` service: external systems send signals to resources, and agents read resource
 //! metadata.
 
+use anneal_changes::submission::{SubmitError, metadata, namespace, request_id};
 use anneal_definition::nested::is_scaling_policy;
 use anneal_proto::{
     SUSPENDED_SIGNAL_ID,
@@ -17,7 +18,6 @@ use anneal_statemachine::{
     view::InstanceView,
 };
 use anneal_store::attribution::{self, Attribution};
-use anneal_submission::{SubmitError, metadata, namespace, request_id};
 use bytes::Bytes;
 use serde_json::{Map, Value};
 use tonic::{Code, Request, Response, Status};

@@ -10,6 +10,7 @@ use std::{
 };
 
 use anneal_changes::configuration::publication::{self, PublishedRevision};
+use anneal_changes::submission::{OutputReader, SourceSelector, read_head, read_parameters};
 use anneal_definition::{
     ParameterValues,
     source_stack::{
@@ -20,7 +21,6 @@ use anneal_proto::{stored::v1 as stored, v1};
 use anneal_statemachine::{
     StateMachine, access::Role, digest::Digest, id::StackId, level::Feature, row::StackRow,
 };
-use anneal_submission::{OutputReader, SourceSelector, read_head, read_parameters};
 use bytes::Bytes;
 
 use super::Api;

@@ -4,6 +4,10 @@
 pub(super) mod reason;
 
 use anneal_changes::configuration::publication;
+use anneal_changes::submission::{
+    Language, StackReader as _, SubmitError, read_parameters, stored_head,
+    template_link::{location, user_tags},
+};
 use anneal_mask::MASK;
 use anneal_proto::{
     stored::v1::{self as stored, publication::Outcome},
@@ -18,10 +22,6 @@ use anneal_statemachine::{
     view::Status,
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{
-    Language, StackReader as _, SubmitError, read_parameters, stored_head,
-    template_link::{location, user_tags},
-};
 
 use self::reason::status_reason;
 use super::{coded::stack_reason, outputs::OutputRenderer};

@@ -3,6 +3,7 @@
 //! The gate opens only after a request has been committed. A rejected request must not resume the
 //! work of an earlier change.
 
+use anneal_changes::submission::SubmitError;
 use anneal_changes::submitter::{ChangeContext, SubmitOutcome};
 use anneal_proto::v1;
 use anneal_statemachine::{
@@ -12,7 +13,6 @@ use anneal_statemachine::{
     outcome::WaitReason,
     view::{Replacements, Status as StackStatus, Work},
 };
-use anneal_submission::SubmitError;
 use tonic::{Response, Status};
 
 use super::{Api, submissions::change_reply};

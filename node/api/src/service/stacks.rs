@@ -2,13 +2,13 @@
 
 use std::pin::Pin;
 
+use anneal_changes::submission::{StackReader as _, SubmitError, author, namespace, request_id};
 use anneal_changes::submitter::{ChangeContext, RollbackTarget};
 use anneal_proto::v1::{self, stacks_client::StacksClient, stacks_server::Stacks};
 use anneal_statemachine::{
     command::Change,
     id::{Revision, StackId},
 };
-use anneal_submission::{StackReader as _, SubmitError, author, namespace, request_id};
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -270,9 +270,9 @@ impl Stacks for Api {
             Some(_) => {
                 let problem = "stopping a revision needs `lets_finish`, and feature level 4: run \
                                `anneal cluster upgrade` first";
-                return Err(to_status(anneal_submission::SubmitError::Argument(
-                    problem.to_owned(),
-                )));
+                return Err(to_status(
+                    anneal_changes::submission::SubmitError::Argument(problem.to_owned()),
+                ));
             }
         };
         let outcome = self.submitter.change(&target, change).await;

@@ -18,13 +18,15 @@ use std::{
     time::Duration,
 };
 
+use anneal_changes::submission::{
+    ReceivedSubmission, SubmissionReceiver, SubmitError, Unavailable,
+};
 use anneal_changes::submitter::{SubmitOutcome, preview};
 use anneal_proto::{
     progress::first_result,
     v1::{self, stacks_client::StacksClient, submit_chunk::Chunk},
 };
 use anneal_statemachine::{StateMachine, access::Role, id::Revision, level::Feature};
-use anneal_submission::{ReceivedSubmission, SubmissionReceiver, SubmitError, Unavailable};
 use tokio::{task::spawn_blocking, time::timeout};
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming, transport::Channel};
@@ -305,7 +307,7 @@ impl Api {
         }
         // Reject a caller with only the planner role until the cluster is upgraded. A leader on an
         // older release would not enforce that role's restrictions.
-        let namespace = anneal_submission::namespace(&header.namespace).ok();
+        let namespace = anneal_changes::submission::namespace(&header.namespace).ok();
         if !permit.caller.has_role(Role::Operator, namespace)
             && self.replica.read(StateMachine::feature_level) < Feature::Namespaces.since()
         {

@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 
+use anneal_changes::submission::{StackReader as _, SubmitError, read_fragment, stored_head};
 use anneal_definition::head_language;
 use anneal_proto::{stored::v1::Head, v1};
 use anneal_statemachine::{
@@ -13,7 +14,6 @@ use anneal_statemachine::{
     row::DesiredRow,
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{StackReader as _, SubmitError, read_fragment, stored_head};
 use anneal_template::{TemplateRenderer, hide_defaults};
 use bytes::Bytes;
 use futures_util::{Stream, stream::try_unfold};

@@ -5,6 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use anneal_changes::submission::namespace;
 use anneal_proto::v1::{self, watch_reply::Reply};
 use anneal_statemachine::{
     StateMachine,
@@ -12,7 +13,6 @@ use anneal_statemachine::{
     id::{StackId, Text},
 };
 use anneal_store::replica::{AppliedChanges, Rows};
-use anneal_submission::namespace;
 use prost::Message as _;
 use tokio::{
     sync::{broadcast, mpsc},
@@ -587,7 +587,7 @@ fn history_start(state: &StateMachine, ids: &[StackId]) -> u64 {
 }
 
 fn stopping() -> Status {
-    crate::status::unavailable(anneal_submission::Unavailable {
+    crate::status::unavailable(anneal_changes::submission::Unavailable {
         reason: "stopping",
         message: "this member is shutting down".to_owned(),
         ..Default::default()

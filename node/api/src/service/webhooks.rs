@@ -1,5 +1,6 @@
 //! The `Webhooks` service: signed notifications about a namespace.
 
+use anneal_changes::submission::{SubmitError, namespace, request_id};
 use anneal_notify::WebhookError;
 use anneal_proto::v1::{self, webhooks_client::WebhooksClient, webhooks_server::Webhooks};
 use anneal_statemachine::{
@@ -7,7 +8,6 @@ use anneal_statemachine::{
     command::CommandKind,
     record::{RecordAudit, RecordWrite},
 };
-use anneal_submission::{SubmitError, namespace, request_id};
 use tonic::{Code, Request, Response, Status};
 
 use super::{

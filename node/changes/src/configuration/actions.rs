@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use crate::submission::{StackReader as _, SubmitError};
 use anneal_statemachine::{
     StateMachine,
     command::{
@@ -13,7 +14,6 @@ use anneal_statemachine::{
     level::Feature,
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{StackReader as _, SubmitError};
 
 use super::{
     ConfigurationPlan, InstanceAction, PlannedInstance, RecordedDrift, StoredInstance, StoredStack,

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use crate::submission::PAGE;
 use anneal_definition::sameness::canonical_type;
 use anneal_statemachine::{StateMachine, command::ReplacementPolicy, id::InstanceId, row::Role};
 use anneal_store::replica::Replica;
-use anneal_submission::PAGE;
 
 use super::{
     BlockGraph, ConfigurationPlan, InstanceAction, RecordedDrift, StoredInstance, StoredStack,

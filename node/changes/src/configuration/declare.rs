@@ -6,6 +6,12 @@ use std::{
     sync::Arc,
 };
 
+use crate::submission::{
+    Compiler, CurrentStack, DefinitionBuilder, SCHEMA_TIMEOUT, StackReader, SubmitError,
+    block_with_timeout,
+    difference::{StackDeclaration, for_existing_stack, for_new_stack, is_unchanged, of_changes},
+    disambiguate_ids, encode_head, encode_parameters,
+};
 use anneal_definition::{
     Compiled, ParameterValues,
     provider::{PLUGIN_KEY, ProviderConfig, keep_provider_secrets},
@@ -16,12 +22,6 @@ use anneal_statemachine::{
     command::{Blob, Difference, ExistingObject, Import, StackOptions},
     digest::blob_digest,
     id::Text,
-};
-use anneal_submission::{
-    Compiler, CurrentStack, DefinitionBuilder, SCHEMA_TIMEOUT, StackReader, SubmitError,
-    block_with_timeout,
-    difference::{StackDeclaration, for_existing_stack, for_new_stack, is_unchanged, of_changes},
-    disambiguate_ids, encode_head, encode_parameters,
 };
 use bytes::Bytes;
 use prost::Message as _;

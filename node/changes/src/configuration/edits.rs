@@ -6,6 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use crate::submission::{
+    CurrentStack, StackReader as _, SubmitError, encode_head, encode_parameters, restore_resource,
+    stored_head,
+};
 use anneal_definition::{CompiledOutput, FileContent, Head, Reference};
 use anneal_proto::v1;
 use anneal_statemachine::{
@@ -15,10 +19,6 @@ use anneal_statemachine::{
     row::{ActionSet, DesiredRow},
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{
-    CurrentStack, StackReader as _, SubmitError, encode_head, encode_parameters, restore_resource,
-    stored_head,
-};
 
 use super::{
     ConfigurationPlan, PlannedEdit, StoredStack,

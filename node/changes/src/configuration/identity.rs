@@ -1,13 +1,13 @@
 //! Verifies the stack that a client selected for a configuration. The client selects by tags, which
 //! another client may have changed before this member plans.
 
+use crate::submission::{CurrentStack, SubmitError};
 use anneal_definition::source_stack::BACKEND;
 use anneal_plan_summary::Stale;
 use anneal_proto::link::{self, LinkTag};
 use anneal_proto::v1;
 use anneal_statemachine::id::Text;
 use anneal_store::replica::Replica;
-use anneal_submission::{CurrentStack, SubmitError};
 
 use super::StoredStack;
 

@@ -7,13 +7,13 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use crate::submission::{PAGE, ReceivedSubmission, StackReader as _, SubmitError, read_head};
 use anneal_proto::{stored::v1::Head, v1};
 use anneal_statemachine::{
     command::{Consent, Difference, PlannedStep},
     digest::Digest,
     id::InstanceId,
 };
-use anneal_submission::{PAGE, ReceivedSubmission, StackReader as _, SubmitError, read_head};
 use serde_json::Value as Json;
 
 use super::{

@@ -8,11 +8,11 @@
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::submission::{OutputReader, SubmitError};
 use anneal_definition::{Compiled, Files, Limits, ParameterValues};
 use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_provider_core::{ObjectState, Sandbox, Seals, Values};
-use anneal_submission::{OutputReader, SubmitError};
 use bytes::Bytes;
 
 use super::{DirectoryStore, ModuleRecords, OmittedModules, PlannedHome};

@@ -13,6 +13,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use crate::submission::{CurrentStack, SubmitError, stored_head, values::read_value};
 use anneal_definition::KnownValue;
 use anneal_resource::{quoted, values::canonical};
 use anneal_statemachine::{
@@ -20,7 +21,6 @@ use anneal_statemachine::{
     id::{InstanceId, ResourceId, Text},
 };
 use anneal_store::replica::{Replica, RowReader};
-use anneal_submission::{CurrentStack, SubmitError, stored_head, values::read_value};
 use bytes::Bytes;
 
 use self::listing::{Listing, split_name, unkeyed};

@@ -3,9 +3,9 @@
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 
+use crate::submission::{StackReader, SubmitError, difference::StackDeclaration, is_stored_value};
 use anneal_provider_core::{Registry, hosted_id, is_hosted, own_id, shown_id};
 use anneal_statemachine::command::Import;
-use anneal_submission::{StackReader, SubmitError, difference::StackDeclaration, is_stored_value};
 use serde_json::Value;
 
 use super::{InstanceAction, PlannedInstance, StoredInstance, StoredStack};

@@ -2,6 +2,11 @@
 
 use std::time::SystemTime;
 
+use crate::submission::{
+    Compiler, CurrentStack, Language, Operation, ReceivedSubmission, StackReader as _, SubmitError,
+    difference::{merge_options, merge_tags},
+    predecessor, resolve_base, stage,
+};
 use anneal_definition::source_stack::BACKEND;
 use anneal_proto::v1;
 use anneal_statemachine::{
@@ -11,11 +16,6 @@ use anneal_statemachine::{
     outcome::Rejection,
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{
-    Compiler, CurrentStack, Language, Operation, ReceivedSubmission, StackReader as _, SubmitError,
-    difference::{merge_options, merge_tags},
-    predecessor, resolve_base, stage,
-};
 
 use super::{
     Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, DirectoryStore,
@@ -283,7 +283,7 @@ impl ConfigurationSources<'_> {
             check_unfinished_deletions_are_targeted(replica, stack, &plan, &difference)?;
         }
         let (recorded, level) = (plan.recorded.take(), replica.feature_level());
-        difference.record = anneal_submission::note::revision_record(header, recorded, level)?;
+        difference.record = crate::submission::note::revision_record(header, recorded, level)?;
         stage::check(&difference)?;
         identity::check_unique(replica, header, base.as_ref())?;
         Ok(PreparedConfiguration {

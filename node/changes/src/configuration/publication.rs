@@ -1,6 +1,7 @@
 //! What is stored about publishing a stack's state to a Terraform backend. A revision holds the
 //! [`Destination`], and the stack's publication record holds the leader's progress.
 
+use crate::submission::SubmitError;
 use anneal_definition::{ParameterValues, source_stack::hidden};
 use anneal_proto::stored::v1::{Publication, publication::Outcome};
 use anneal_proto::v1;
@@ -13,7 +14,6 @@ use anneal_statemachine::{
 };
 pub use anneal_store::publication::{PublishedRevision, progress};
 use anneal_store::replica::Replica;
-use anneal_submission::SubmitError;
 use prost::Message;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;

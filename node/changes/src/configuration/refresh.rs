@@ -1,5 +1,6 @@
 //! Converts the reads of a refresh-only plan to plan items, which the state machine stores.
 
+use crate::submission::SubmitError;
 use anneal_provider_core::ObjectState;
 use anneal_resource::{
     computed::AppliedLocation, quoted, secrets::mark_copied_id, values::reported_value,
@@ -12,7 +13,6 @@ use anneal_statemachine::{
     row::ActionSet,
 };
 use anneal_store::replica::Replica;
-use anneal_submission::SubmitError;
 
 use super::RefreshedInstance;
 

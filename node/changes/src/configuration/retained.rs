@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use crate::submission::{StackReader as _, SubmitError, restore_resource};
 use anneal_statemachine::{
     StateMachine,
     command::{Definition, Difference},
@@ -16,7 +17,6 @@ use anneal_statemachine::{
     row::{ObservedState, Role},
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{StackReader as _, SubmitError, restore_resource};
 
 use super::{StoredInstance, StoredStack, actions::has_permits};
 

@@ -5,11 +5,11 @@
 
 use std::{any::Any, sync::Arc};
 
-use anneal_statemachine::command::Difference;
-use anneal_store::replica::Replica;
-use anneal_submission::{
+use crate::submission::{
     CurrentStack, ReceivedSubmission, StackReader as _, SubmitError, predecessor, stored_head,
 };
+use anneal_statemachine::command::Difference;
+use anneal_store::replica::Replica;
 
 use super::{
     ConfigurationChange, ConfigurationPlan, ConfigurationRequest, ConfigurationSources,

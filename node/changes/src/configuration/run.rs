@@ -3,14 +3,14 @@
 //! A *run* is a plan, or the apply of a plan. The log holds only the names of what a run passes, and
 //! an id under which the voters keep the values in memory.
 
+use crate::submission::{
+    CurrentStack, ReceivedSubmission, SubmitError, encode_parameters, read_parameters,
+};
 use anneal_definition::provider::RUN_KEY;
 use anneal_definition::{ParameterValues, source_stack::hidden};
 use anneal_policy::Policy;
 use anneal_proto::v1::{self, ClusterCredentials, PassedNames};
 use anneal_statemachine::{StateMachine, command::Difference, id::StackId, view::Status};
-use anneal_submission::{
-    CurrentStack, ReceivedSubmission, SubmitError, encode_parameters, read_parameters,
-};
 use serde_json::{Value, json};
 
 use super::{StoredStack, publication};

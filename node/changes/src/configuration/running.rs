@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use crate::submission::{PAGE, ReceivedSubmission};
 use anneal_statemachine::{
     StateMachine,
     command::Difference,
@@ -16,7 +17,6 @@ use anneal_statemachine::{
     view::Phase,
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{PAGE, ReceivedSubmission};
 
 use super::{
     ConfigurationPlan, InstanceAction, PlannedInstance, Purpose, StoredInstance, StoredStack,

@@ -2,15 +2,15 @@
 //! directories, and to evaluate late inputs: values that are computed just before a provider call
 //! because they must not be stored, or because they expire.
 
+use crate::submission::{
+    CurrentStack, StackReader, SubmitError, current_stack, stored_head, stored_parameters,
+};
 use anneal_definition::{Files, ParameterValues};
 use anneal_policy::Policy;
 use anneal_provider_core::Sandbox;
 use anneal_resource::sandbox;
 use anneal_statemachine::{id::StackId, record::RecordKind};
 use anneal_store::replica::Replica;
-use anneal_submission::{
-    CurrentStack, StackReader, SubmitError, current_stack, stored_head, stored_parameters,
-};
 
 use super::{DirectoryStore, FileId, RunPhase, StoredStack, stored};
 use crate::isolation::isolation;

@@ -5,6 +5,10 @@ use std::{
     io,
 };
 
+use crate::submission::{
+    CurrentStack, PAGE, StackReader as _, SubmitError, read_fragment, stored_head,
+    stored_parameters, values::read_value,
+};
 use anneal_resource::quoted;
 use anneal_statemachine::{
     StateMachine,
@@ -17,10 +21,6 @@ use anneal_statemachine::{
 use anneal_store::{
     cluster_id::id_at_creation,
     replica::{Replica, Rows},
-};
-use anneal_submission::{
-    CurrentStack, PAGE, StackReader as _, SubmitError, read_fragment, stored_head,
-    stored_parameters, values::read_value,
 };
 
 use super::actions::{has_permits, is_interrupted_removal};

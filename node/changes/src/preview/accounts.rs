@@ -6,12 +6,12 @@
 
 use std::collections::HashSet;
 
+use crate::submission::SubmitError;
 use anneal_definition::provider::PREFIX;
 use anneal_provider_core::{Observed, Prior, ReadRequest, Values, is_hosted};
 use anneal_resource::config::{ResolvedConfig, declared_config};
 use anneal_resource::parameters::stored_parameters;
 use anneal_statemachine::{command::Definition, id::Text};
-use anneal_submission::SubmitError;
 use tokio::runtime::Handle;
 
 use super::{planner::Planner, read_call::call_with_timeout, stack_plan::StoredResource};

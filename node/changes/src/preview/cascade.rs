@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use crate::submission::StackReader as _;
 use anneal_definition::Evaluator;
 use anneal_provider_core::{Registry, is_hosted};
 use anneal_resource::cascade::{ReplacementCascade, replacement_policy};
@@ -15,7 +16,6 @@ use anneal_statemachine::{
     view::Phase,
 };
 use anneal_store::replica::Replica;
-use anneal_submission::StackReader as _;
 
 use super::planner::Planner;
 

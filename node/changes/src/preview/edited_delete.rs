@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 
+use crate::submission::{Compiler, ReceivedSubmission, StackReader as _, SubmitError};
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::Definition,
@@ -13,7 +14,6 @@ use anneal_statemachine::{
     row::{ActionSet, InstanceRow},
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{Compiler, ReceivedSubmission, StackReader as _, SubmitError};
 use bytes::Bytes;
 
 use super::{effects::PlanEffects, planned_change::PlannedChange, planner::Planner};

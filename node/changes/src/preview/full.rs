@@ -3,6 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::submission::{
+    Compiler, PreparedChange, StackReader as _, SubmitError, each_desired, read_fragment,
+    read_head, read_parameters,
+    values::{SecretScope, StackValues},
+};
 use anneal_definition::Evaluator;
 use anneal_mask::{MASK, mask_pointers};
 use anneal_proto::v1;
@@ -13,11 +18,6 @@ use anneal_statemachine::{
     id::{StackId, Text},
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{
-    Compiler, PreparedChange, StackReader as _, SubmitError, each_desired, read_fragment,
-    read_head, read_parameters,
-    values::{SecretScope, StackValues},
-};
 use bytes::Bytes;
 use serde_json::Value as Json;
 

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::submission::{PreparedChange, StackReader, list_names};
 use anneal_proto::v1;
 use anneal_statemachine::command::{DeletionPolicy, Policy, StackOptions, TypeTraits};
-use anneal_submission::{PreparedChange, StackReader, list_names};
 
 /// The settings that protect a resource's objects from deletion. They come from the resource, its
 /// type and its stack.

@@ -1,6 +1,7 @@
 //! Applies `ignore_changes` to a planned update. Mirrors the steps that an engine takes during the
 //! real update.
 
+use crate::submission::{StackReader as _, SubmitError};
 use anneal_definition::PartlyEvaluated;
 use anneal_provider_core::{AcceptRequest, Accepted, Prior, is_hosted};
 use anneal_resource::{
@@ -8,7 +9,6 @@ use anneal_resource::{
     ignore::{ignored_paths, keep_values},
 };
 use anneal_statemachine::{command::Definition, id::Text};
-use anneal_submission::{StackReader as _, SubmitError};
 use tokio::runtime::Handle;
 
 use super::{

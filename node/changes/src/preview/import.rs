@@ -3,6 +3,10 @@
 
 use std::time::Duration;
 
+use crate::submission::{
+    StackReader as _, SubmitError,
+    values::{SecretScope, StackValues},
+};
 use anneal_definition::Evaluator;
 use anneal_proto::v1;
 use anneal_provider_core::{
@@ -19,10 +23,6 @@ use anneal_resource::{
 };
 use anneal_statemachine::{id::StackId, outcome::Rejection};
 use anneal_store::replica::Replica;
-use anneal_submission::{
-    StackReader as _, SubmitError,
-    values::{SecretScope, StackValues},
-};
 use tokio::sync::watch;
 
 use super::read_call::{read_only_context, resolve_prepared};

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use crate::submission::SubmitError;
 use anneal_definition::{PartlyEvaluated, body::external_id};
 use anneal_proto::v1;
 use anneal_provider_core::{
@@ -21,7 +22,6 @@ use anneal_statemachine::{
     digest::value_digest,
     id::Text,
 };
-use anneal_submission::SubmitError;
 use futures_util::{StreamExt as _, stream};
 use tokio::runtime::Handle;
 

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use crate::submission::{SubmitError, adoption_property, may_be_enabled};
 use anneal_definition::{KnownValue, Lookup, PartlyEvaluated};
 use anneal_provider_core::{
     ImportRequest, ObjectState, PlannedAction, Prior, PropertyPath, Values,
@@ -14,7 +15,6 @@ use anneal_statemachine::{
     id::Text,
     row::ID_SUFFIX_SEPARATOR,
 };
-use anneal_submission::{SubmitError, adoption_property, may_be_enabled};
 use futures_util::{StreamExt as _, stream};
 use tokio::runtime::Handle;
 

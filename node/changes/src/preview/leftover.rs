@@ -6,6 +6,10 @@
 
 use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
+use crate::submission::{
+    PAGE, StackReader as _, SubmitError, list_names, read_parameters,
+    values::{SecretScope, StackValues},
+};
 use anneal_definition::{Evaluator, Lookup, ProblemCode};
 use anneal_proto::v1;
 use anneal_provider_core::{BootTime, CallContext, LookUpRequest, Provider, Registry, Values};
@@ -21,10 +25,6 @@ use anneal_statemachine::{
     row::ObservedState,
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{
-    PAGE, StackReader as _, SubmitError, list_names, read_parameters,
-    values::{SecretScope, StackValues},
-};
 use futures_util::{StreamExt as _, stream};
 use tokio::{sync::watch, time::sleep};
 

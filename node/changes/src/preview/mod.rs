@@ -41,6 +41,12 @@ mod uncertain;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use crate::submission::{
+    Compiler, ConstraintChecks, PreparedChange, ReceivedSubmission, StackReader as _, SubmitError,
+    UnknownValues, plan_base, plan_id,
+    values::{SecretScope, StackValues},
+    with_consent, with_effects, with_removals,
+};
 use anneal_definition::{Lookup, nested::RESOLVER_SUFFIX};
 use anneal_plan_summary::history::{self, REVISION_BYTES};
 use anneal_plan_summary::{Record, Reviewed};
@@ -52,12 +58,6 @@ use anneal_statemachine::{
     level::Feature,
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{
-    Compiler, ConstraintChecks, PreparedChange, ReceivedSubmission, StackReader as _, SubmitError,
-    UnknownValues, plan_base, plan_id,
-    values::{SecretScope, StackValues},
-    with_consent, with_effects, with_removals,
-};
 
 pub use self::cascade::plan_cascade;
 pub use self::full::given_properties;
@@ -191,7 +191,7 @@ impl PlanSources<'_> {
             changed_options: options::changed(&prepared),
             observed_ms: self.observed_ms(&prepared).unwrap_or_default(),
             has_changes: (prepared.difference != Difference::default()
-                && !anneal_submission::template_link::is_only_change(base, &prepared.difference))
+                && !crate::submission::template_link::is_only_change(base, &prepared.difference))
                 || header.verb() == v1::Verb::Delete
                 || base.is_some_and(|now| now.deleting),
             ..Default::default()
@@ -291,7 +291,7 @@ impl PlanSources<'_> {
         let id = plan_id(&header.namespace, &header.name, &prepared);
         let imports = import_by_id::imported_ids(&prepared.difference);
         let nested = header.nested_update.as_ref();
-        let converged = anneal_submission::is_converge(header)
+        let converged = crate::submission::is_converge(header)
             .then(|| nested.map_or(String::new(), |nested| format!("{}/", nested.path)));
         let edits = edited_delete::compile(self.compiler, self.replica, received)?;
         let options = PlanOptions {

@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use crate::submission::StackReader as _;
 use anneal_statemachine::{
     command::{PlannedStep, StepActions},
     id::{InstanceId, StackId, Text},
 };
-use anneal_submission::StackReader as _;
 
 use super::planner::Planner;
 

@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
 };
 
+use crate::submission::SubmitError;
 use anneal_definition::body::external_id;
 use anneal_provider_core::{
     CallContext, Failure, Observed, Prior, ReadRequest, activity, is_hosted,
@@ -25,7 +26,6 @@ use anneal_statemachine::{
     view::{InstanceView, Phase, ResourceView},
 };
 use anneal_store::cluster_id::id_at_creation;
-use anneal_submission::SubmitError;
 use futures_util::{StreamExt as _, future::BoxFuture, stream};
 use tokio::runtime::Handle;
 

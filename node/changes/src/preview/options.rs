@@ -1,7 +1,7 @@
 //! Describes how a submission changes the options of an existing stack.
 
+use crate::submission::{PreparedChange, template_link};
 use anneal_statemachine::command::{DriftPolicy, OnFailure, StackOptions};
-use anneal_submission::{PreparedChange, template_link};
 
 /// Returns a text such as `protect: false → true` for each option that changes.
 pub(super) fn changed(prepared: &PreparedChange) -> Vec<String> {

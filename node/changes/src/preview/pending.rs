@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
+use crate::submission::{SubmitError, property_path};
 use anneal_definition::PartlyEvaluated;
 use anneal_provider_core::is_hosted;
 use anneal_resource::mask::MaskedDifference;
@@ -12,7 +13,6 @@ use anneal_statemachine::{
     outcome::HoldReason,
     row::{InstanceRow, ObservedState, ReportedDrift},
 };
-use anneal_submission::{SubmitError, property_path};
 
 use super::{
     actual::show_actual,

@@ -1,9 +1,9 @@
 //! Resolves references during planning. A reference to a resource that has already been planned
 //! yields the value that the resource will have after the change.
 
+use crate::submission::values::StackValues;
 use anneal_definition::{KnownValue, Lookup};
 use anneal_resource::computed::NewValues;
-use anneal_submission::values::StackValues;
 
 use super::planner::Planner;
 

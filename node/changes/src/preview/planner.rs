@@ -11,6 +11,10 @@ use std::{
     sync::Arc,
 };
 
+use crate::submission::{
+    Compiler, CurrentStack, PreparedChange, StackReader as _, SubmitError, read_parameters,
+    values::{SecretScope, StackValues},
+};
 use anneal_definition::{Evaluator, ParameterValues};
 use anneal_plan_summary::MAX_VALUES_BYTES;
 use anneal_provider_core::{ObjectState, Provider, Registry, is_hosted};
@@ -20,10 +24,6 @@ use anneal_statemachine::{
     id::{StackId, Text},
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{
-    Compiler, CurrentStack, PreparedChange, StackReader as _, SubmitError, read_parameters,
-    values::{SecretScope, StackValues},
-};
 
 use super::{
     NESTED_TYPE,

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use crate::submission::{Compiler, CurrentStack, PAGE, PreparedChange, SubmitError};
 use anneal_statemachine::{
     StateMachine,
     command::{DeletionPolicy, Difference},
@@ -10,7 +11,6 @@ use anneal_statemachine::{
     outcome::Rejection,
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{Compiler, CurrentStack, PAGE, PreparedChange, SubmitError};
 
 use super::{planned_change::PlannedChange, planner::Planner, with_difference};
 

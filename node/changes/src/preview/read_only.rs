@@ -3,6 +3,7 @@
 
 use std::{cell::RefCell, collections::HashMap};
 
+use crate::submission::{StackReader as _, SubmitError};
 use anneal_definition::{KnownValue, PartlyEvaluated};
 use anneal_provider_core::{Applied, ApplyRequest, ObjectState, Prior, PropertyPath, Values};
 use anneal_resource::{
@@ -16,7 +17,6 @@ use anneal_statemachine::{
     digest::value_digest,
     id::Text,
 };
-use anneal_submission::{StackReader as _, SubmitError};
 use tokio::runtime::Handle;
 
 use super::{

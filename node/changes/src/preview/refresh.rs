@@ -6,6 +6,7 @@
 
 use std::{cell::RefCell, collections::HashMap};
 
+use crate::submission::SubmitError;
 use anneal_definition::Lookup as _;
 use anneal_provider_core::{ObjectState, Observed, Prior, ReadRequest, Values, is_hosted, scrub};
 use anneal_statemachine::{
@@ -13,7 +14,6 @@ use anneal_statemachine::{
     id::{InstanceId, Text},
     row::InstanceRow,
 };
-use anneal_submission::SubmitError;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use serde_json::Value as Json;

@@ -7,6 +7,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use crate::submission::SubmitError;
 use anneal_definition::{KnownValue, Lookup, PartlyEvaluated, body::external_id};
 use anneal_proto::v1;
 use anneal_provider_core::{
@@ -21,7 +22,6 @@ use anneal_statemachine::{
     command::{Definition, ExistingObject, Import},
     id::Text,
 };
-use anneal_submission::SubmitError;
 use serde_json::Value;
 use tokio::runtime::Handle;
 

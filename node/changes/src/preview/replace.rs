@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
+use crate::submission::SubmitError;
 use anneal_statemachine::{command::MAX_APPROVALS_PER_ENTRY, id::Text};
-use anneal_submission::SubmitError;
 
 use super::{NESTED_TYPE, planner::Planner, stack_plan::StoredResource};
 

@@ -3,6 +3,7 @@
 
 use std::{cell::Cell, collections::BTreeSet};
 
+use crate::submission::{SubmitError, property_path};
 use anneal_definition::{
     Evaluator, KnownValue, Lookup, PartlyEvaluated, body::external_id as stands_for,
 };
@@ -18,7 +19,6 @@ use anneal_resource::{
     values::canonical,
 };
 use anneal_statemachine::{command::Definition, digest::value_digest, id::Text, row::InstanceRow};
-use anneal_submission::{SubmitError, property_path};
 use tokio::runtime::Handle;
 
 use super::{

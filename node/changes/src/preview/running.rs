@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::submission::{StackReader as _, SubmitError};
 use anneal_statemachine::{command::Definition, row::Action};
-use anneal_submission::{StackReader as _, SubmitError};
 
 use super::{
     planned_change::{PlannedChange, ResourceInstances, unfinished_action},

@@ -3,6 +3,7 @@
 
 use std::collections::HashSet;
 
+use crate::submission::{PAGE, SubmitError};
 use anneal_proto::v1;
 use anneal_provider_core::is_hosted;
 use anneal_statemachine::{
@@ -12,7 +13,6 @@ use anneal_statemachine::{
     row::ObservedState,
     view::{Phase, ResourceView},
 };
-use anneal_submission::{PAGE, SubmitError};
 
 use super::{
     edited_delete::Edits,

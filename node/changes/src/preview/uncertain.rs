@@ -4,10 +4,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::submission::{SubmitError, property_path};
 use anneal_definition::{KnownValue, Lookup as _, PartlyEvaluated};
 use anneal_provider_core::{OnChange, PlannedAction, PropertyPath, Values, is_hosted};
 use anneal_statemachine::command::{Definition, Reference, ReplacementPolicy};
-use anneal_submission::{SubmitError, property_path};
 use serde_json::Value as Json;
 
 use super::{

@@ -1,13 +1,13 @@
 //! Enforces a namespace's policy outside the compiler: immediately before a change is proposed to
 //! the log, and for requests that involve no compilation.
 
+use crate::submission::{Admission, StackVersion, SubmitError};
 use anneal_memory::DiskSpace;
 use anneal_resource::storage::added_bytes;
 use anneal_statemachine::{
     command::{Difference, StackAction},
     id::StackId,
 };
-use anneal_submission::{Admission, StackVersion, SubmitError};
 
 use super::{
     ChangeContext, Submitter,

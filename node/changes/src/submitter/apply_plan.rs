@@ -3,6 +3,7 @@
 
 use std::collections::HashSet;
 
+use crate::submission::SubmitError;
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
@@ -13,7 +14,6 @@ use anneal_statemachine::{
     id::{InstanceId, RequestId, StackId},
     level::Feature,
 };
-use anneal_submission::SubmitError;
 
 use super::{ChangeContext, SubmitOutcome, Submitter, propose::ChangeKind};
 use crate::preview::PlanEffects;

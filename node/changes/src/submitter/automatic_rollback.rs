@@ -4,12 +4,12 @@
 //! The proposal names the failed revision. The state machine can thus reject a duplicate, or a
 //! rollback that is no longer needed.
 
+use crate::submission::{StackReader as _, SubmitError, cluster_author};
 use anneal_statemachine::{
     command::{Change, Consent, StackAction},
     id::{RequestId, Revision, StackId},
     outcome::Rejection,
 };
-use anneal_submission::{StackReader as _, SubmitError, cluster_author};
 
 use super::{ChangeContext, Submitter, propose::ChangeKind};
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::submission::{ReceivedSubmission, SubmitError};
 use anneal_plan_summary::Plan;
 use anneal_proto::v1::{self, plan_document::Kind};
 use anneal_statemachine::{
@@ -11,7 +12,6 @@ use anneal_statemachine::{
     level::Feature,
     outcome::Rejection,
 };
-use anneal_submission::{ReceivedSubmission, SubmitError};
 
 use super::{
     ChangeContext, STATE_BYTES_PER_RESOURCE, SubmitOutcome, Submitter, propose::ChangeKind,

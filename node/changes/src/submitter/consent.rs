@@ -1,9 +1,9 @@
 //! Translates a submission into what it permits if it carries no plan.
 
+use crate::submission::{PreparedChange, StackReader as _};
 use anneal_proto::v1;
 use anneal_statemachine::command::{Consent, Sender};
 use anneal_store::replica::Replica;
-use anneal_submission::{PreparedChange, StackReader as _};
 
 /// The resource that the Python package declares while a flow's program may still add steps.
 const OPEN_FLOW_MARKER: &str = "anneal:open";

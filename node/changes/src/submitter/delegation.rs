@@ -6,6 +6,9 @@
 
 use std::sync::Arc;
 
+use crate::submission::{
+    CurrentStack, ReceivedSubmission, StackReader as _, SubmitError, stored_head,
+};
 use anneal_plan_summary::document_parts;
 use anneal_policy::Policy;
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
@@ -15,9 +18,6 @@ use anneal_statemachine::{
     level::Feature,
 };
 use anneal_store::codec::{decode_command, encode_command};
-use anneal_submission::{
-    CurrentStack, ReceivedSubmission, StackReader as _, SubmitError, stored_head,
-};
 use bytes::{Buf as _, Bytes};
 
 use super::{ChangeContext, SubmitOutcome, Submitter};

@@ -1,11 +1,11 @@
 //! Commits the submission that deletes the stack of a template.
 
+use crate::submission::{SubmitError, check_prevent_destroy};
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Change, Consent, Difference, Plan},
     id::{RequestId, Revision},
 };
-use anneal_submission::{SubmitError, check_prevent_destroy};
 
 use super::{ChangeContext, SubmitOutcome, Submitter, propose::ChangeKind};
 use crate::{configuration::publication, preview::PlanEffects};

@@ -2,6 +2,12 @@
 //! value that determines the contents of a group or nested template becomes known, or when a
 //! scaling signal is accepted.
 
+use crate::submission::{
+    Compiler, CurrentStack, PatchSource, PreparedChange, StackActivity, StackReader as _,
+    SubmitError, cluster_author, encode_parameters, next_suspension_step, read_environment,
+    scaling, stored_parameters,
+    values::{SecretScope, StackValues},
+};
 use anneal_definition::{
     Evaluator, Files, Lookup as _, ParameterValues, SourceText,
     nested::{
@@ -18,12 +24,6 @@ use anneal_statemachine::{
     view::{Phase, Replacements},
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{
-    Compiler, CurrentStack, PatchSource, PreparedChange, StackActivity, StackReader as _,
-    SubmitError, cluster_author, encode_parameters, next_suspension_step, read_environment,
-    scaling, stored_parameters,
-    values::{SecretScope, StackValues},
-};
 use serde_json::Value;
 
 use super::{ChangeContext, Submitter, propose::ChangeKind};

@@ -8,11 +8,11 @@
 //! the inquiry is rejected. The rejection `stage_incomplete` means that parts of the change reached
 //! the log. Compilation had therefore finished, and resending is safe.
 
+use crate::submission::SubmitError;
 use anneal_statemachine::{
     id::{RequestId, Revision},
     outcome::Rejection,
 };
-use anneal_submission::SubmitError;
 
 use super::{SubmitOutcome, Submitter};
 

@@ -20,6 +20,11 @@ mod work;
 
 use std::{sync::Arc, time::Duration};
 
+use crate::submission::{
+    Compiler, CompilerCache, ConstraintChecks, CurrentStack, OutputReader, Pool,
+    ReceivedSubmission, StackReader, SubmitError, Unavailable, author, from_propose_error,
+    from_read_error, rollback_target,
+};
 use anneal_definition::Limits;
 use anneal_memory::MemoryMonitor;
 use anneal_proto::v1;
@@ -32,11 +37,6 @@ use anneal_statemachine::{
     outcome::{Outcome, Rejection},
 };
 use anneal_store::replica::{Committed, Replica};
-use anneal_submission::{
-    Compiler, CompilerCache, ConstraintChecks, CurrentStack, OutputReader, Pool,
-    ReceivedSubmission, StackReader, SubmitError, Unavailable, author, from_propose_error,
-    from_read_error, rollback_target,
-};
 use tokio::time::timeout;
 
 use self::{consent::unplanned_consent, inquiry::INQUIRY_BASE, lanes::Lanes, propose::ChangeKind};
@@ -279,7 +279,7 @@ impl Submitter {
         }
         prepared.difference.consent = unplanned_consent(&self.replica, header, &prepared);
         let plan = effects.as_mut().and_then(|effects| effects.recorded.take());
-        prepared.difference.record = anneal_submission::note::revision_record(header, plan, level)?;
+        prepared.difference.record = crate::submission::note::revision_record(header, plan, level)?;
         self.check_level(&prepared.difference)?;
         self.check_imports(&prepared.difference.imports)?;
         if let Some(current) = &prepared.base {
@@ -298,7 +298,7 @@ impl Submitter {
         received.memory.reserve_additional(state_growth).await?;
         let limits_consent = header.plan_id.is_some()
             || !header.replace.is_empty()
-            || anneal_submission::is_converge(header);
+            || crate::submission::is_converge(header);
         let (change, effects) = ((change, prepared.difference), effects.unwrap_or_default());
         let proposed = self.propose_planned(context, change, effects, limits_consent);
         let mut outcome = proposed.await?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anneal_submission::{PreparedChange, ReceivedSubmission, SubmitError, is_revert};
+use crate::submission::{PreparedChange, ReceivedSubmission, SubmitError, is_revert};
 
 use super::{ChangeContext, Submitter};
 use crate::preview::{self, PlanEffects, PlanSources};

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use crate::submission::{ReceivedSubmission, SubmitError};
 use anneal_plan_summary::Plan;
 use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
-use anneal_submission::{ReceivedSubmission, SubmitError};
 
 use super::Submitter;
 use crate::preview::{Draft, LeftoverResults, LeftoverSearch, PlanSources};

@@ -3,16 +3,16 @@
 
 use std::{collections::VecDeque, iter::zip};
 
+use crate::submission::{
+    StackReader, SubmitError, Unavailable,
+    stage::{self, SplitDifference},
+};
 use anneal_statemachine::{
     command::{Change, CommandKind, CommitStaged, Difference, StagePart},
     id::Revision,
     outcome::{Outcome, Rejection},
 };
 use anneal_store::replica::{PendingProposal, ProposeError};
-use anneal_submission::{
-    StackReader, SubmitError, Unavailable,
-    stage::{self, SplitDifference},
-};
 
 use super::{ChangeContext, SubmitOutcome, Submitter, inquiry::stage_id, to_submit_outcome};
 

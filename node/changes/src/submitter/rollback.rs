@@ -1,12 +1,12 @@
 //! Handles requests to roll back or restore a stack to an earlier revision.
 
-use anneal_statemachine::command::{Consent, Difference, Sender, StackAction};
-use anneal_statemachine::id::{RequestId, Revision};
-use anneal_store::replica::Replica;
-use anneal_submission::{
+use crate::submission::{
     Compiler, ConstraintChecks, CurrentStack, PreparedChange, StackReader as _, SubmitError,
     rollback_target,
 };
+use anneal_statemachine::command::{Consent, Difference, Sender, StackAction};
+use anneal_statemachine::id::{RequestId, Revision};
+use anneal_store::replica::Replica;
 
 use super::propose::ChangeKind;
 use super::{ChangeContext, MAX_ATTEMPTS, NO_SNAPSHOT, SubmitOutcome, Submitter};

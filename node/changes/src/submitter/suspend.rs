@@ -1,7 +1,7 @@
 //! Proposes the revision that suspends or resumes a stack.
 
+use crate::submission::{SubmitError, suspension_difference};
 use anneal_statemachine::level::Feature;
-use anneal_submission::{SubmitError, suspension_difference};
 
 use super::{ChangeContext, MAX_ATTEMPTS, SubmitOutcome, Submitter, propose::ChangeKind};
 

@@ -2,11 +2,11 @@
 //! within a budget, and is cancelled if its caller stops waiting. The provider calls of a job run in
 //! the sandbox of the job's namespace.
 
+use crate::submission::{Claim, Compiler, ReceivedSubmission, SubmitError, within_budget};
 use anneal_definition::Budget;
 use anneal_provider_core::activity::Activity;
 use anneal_resource::sandbox;
 use anneal_store::replica::Replica;
-use anneal_submission::{Claim, Compiler, ReceivedSubmission, SubmitError, within_budget};
 
 use super::{Submitter, lanes::Lane};
 

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use anneal_changes::configuration::publication::{
     Destination, digest, is_destroyed, is_own_lock, lock_attempt_key, progress,
 };
+use anneal_changes::submission::{StackReader as _, read_parameters};
 use anneal_proto::stored::v1::{Publication, publication::Outcome};
 use anneal_resource::sandbox::RunPurpose;
 use anneal_statemachine::{
@@ -15,7 +16,6 @@ use anneal_statemachine::{
     row::StackRow,
 };
 use anneal_store::replica::Leadership;
-use anneal_submission::{StackReader as _, read_parameters};
 use anneal_telemetry::clock::now_ms;
 use anneal_tf_backend::{Backend, Connection, Content, Environment, Lock, Locking};
 use prost::Message;

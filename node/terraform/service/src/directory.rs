@@ -47,8 +47,8 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use anneal_changes::configuration::{ConfigurationRequest, FileId, HOME_PLACEMENT};
+use anneal_changes::submission::{SubmitError, Unavailable};
 use anneal_proto::v1::{self, inventory_entry::Kind};
-use anneal_submission::{SubmitError, Unavailable};
 use anneal_tf_syntax::Diagnostic;
 
 pub use self::cache::Snapshot;

@@ -12,9 +12,9 @@ use anneal_changes::configuration::{
     BlockGraph, ConfigurationPlan, ConfigurationRequest, InstanceAction, PlannedEdit,
     PlannedInstance, Purpose, StoredInstance, StoredStack,
 };
+use anneal_changes::submission::SubmitError;
 use anneal_plan_summary::{RecordedChange, history, id_of};
 use anneal_proto::v1::{self, state_edit::Kind};
-use anneal_submission::SubmitError;
 use anneal_tf_modules::address::{InstanceAddress, ResourceMode, Target};
 use anneal_tf_syntax::Diagnostic;
 use prost::Message as _;

@@ -31,9 +31,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anneal_changes::configuration::StoredStacks;
+use anneal_changes::submission::SubmitError;
 use anneal_definition::Limits;
 use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
-use anneal_submission::SubmitError;
 use anneal_tf_modules::InputValues;
 use anneal_tf_plan_io::providers::PluginPool;
 

@@ -48,8 +48,8 @@ use anneal_changes::configuration::{
     Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, DirectoryStore,
     StoredStack,
 };
+use anneal_changes::submission::SubmitError;
 use anneal_proto::v1;
-use anneal_submission::SubmitError;
 use anneal_terraform::FileAccess;
 use anneal_tf_plan_io::providers::PluginPool;
 

@@ -1,9 +1,9 @@
 //! Converts HCL diagnostics to the `Problem` messages of the gRPC API.
 
+use anneal_changes::submission::{InvalidTemplate, SubmitError};
 use anneal_definition::budget::{self, Exhausted};
 use anneal_policy::Violation;
 use anneal_proto::v1;
-use anneal_submission::{InvalidTemplate, SubmitError};
 use anneal_tf_syntax::{Diagnostic, Diagnostics};
 
 pub(crate) const ENCRYPTION_ADVICE: &str = "Anneal encrypts its state with a key of its own. Create one with \

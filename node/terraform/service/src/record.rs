@@ -9,9 +9,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anneal_changes::configuration::{
     ConfigurationRequest, InstanceAction, PlannedInstance, Purpose, RecordedDrift,
 };
+use anneal_changes::submission::SubmitError;
 use anneal_plan_summary::{Base, RecordedChange, Reviewed, Stale};
 use anneal_proto::v1;
-use anneal_submission::SubmitError;
 use anneal_tf_modules::address::InstanceAddress;
 use anneal_tf_modules::{InputValues, Loaded};
 use anneal_tf_plan::{Plan, ResourceChange};

@@ -21,11 +21,11 @@ use anneal_changes::configuration::publication::Destination;
 use anneal_changes::configuration::{
     Attempt, ConfigurationPlan, ConfigurationRequest, PlannedEdit, Purpose, StoredStack,
 };
+use anneal_changes::submission::SubmitError;
 use anneal_definition::budget;
 use anneal_plan_summary::id_of;
 use anneal_proto::v1;
 use anneal_provider_core::provider_log::ProviderLog;
-use anneal_submission::SubmitError;
 use anneal_terraform::FileAccess;
 use anneal_tf_modules::Config;
 use anneal_tf_modules::address::{InstanceAddress, ProviderAddress};
@@ -381,7 +381,7 @@ impl Run<'_> {
             host_dir: self.host_directory.to_owned(),
             plan: record.seed().into(),
             log: ProviderLog::of(
-                anneal_submission::namespace(&header.namespace)?,
+                anneal_changes::submission::namespace(&header.namespace)?,
                 &header.name,
             ),
             // An unfinished apply may change objects between the preview and this plan's apply.

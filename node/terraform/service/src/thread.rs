@@ -4,9 +4,9 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 use std::{panic, thread};
 
+use anneal_changes::submission::SubmitError;
 use anneal_definition::{Budget, Limits};
 use anneal_provider_core::activity::Activity;
-use anneal_submission::SubmitError;
 use rustix::process::{Pid, getpriority_process, setpriority_process};
 use rustix::thread::gettid;
 

@@ -2,10 +2,10 @@
 //! stay empty until the cluster enables
 //! [`Feature::ConsentRequired`](crate::level::Feature::ConsentRequired).
 
+use crate::collections::{SharedDefault, Sparse, sparse_fields};
 use crate::command::PlannedStep;
 use crate::digest::Digest;
 use crate::id::{InstanceId, Text};
-use anneal_collections::{SharedDefault, Sparse, sparse_fields};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 

@@ -1,10 +1,10 @@
 //! The stored form of a resource's desired state. Used in resource rows, staged changes and undo
 //! records.
 
+use crate::collections::{SharedDefault, Sparse, sparse_fields};
 use crate::command::{Policy, TypeTraits};
 use crate::digest::Digest;
 use crate::id::{Revision, Text};
-use anneal_collections::{SharedDefault, Sparse, sparse_fields};
 use std::sync::LazyLock;
 
 /// The stored desired state of a resource.

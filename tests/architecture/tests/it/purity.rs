@@ -6,13 +6,7 @@ use super::workspace::{self, without_test_module};
 const LANGUAGES: &str = "languages";
 
 /// Crates in or under these directories must be deterministic and free of I/O.
-const PURE_DIRECTORIES: [&str; 5] = [
-    "statemachine",
-    "common/collections",
-    "common/diff",
-    "common/message",
-    LANGUAGES,
-];
+const PURE_DIRECTORIES: [&str; 4] = ["statemachine", "common/diff", "common/message", LANGUAGES];
 
 /// Strings that must not appear in the source of a deterministic crate, because they indicate the
 /// use of I/O, clocks, threads or randomness.

@@ -4,13 +4,13 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::member::{encryption_key, member_error};
 use anneal_atomic_file::{Durability, Options};
 use anneal_client::Client;
 use anneal_node::backup;
 use anneal_node::member::{
     self, Config, KeySource, LISTEN, RebootstrapSummary, RetainedCredentials,
 };
-use anneal_server::{encryption_key, member_error};
 use clap::Args;
 use serde::Serialize;
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anneal_certificates::pem;
+use crate::certificates::pem;
 use anneal_client::{Client, RequestId, v1};
 use clap::Args;
 

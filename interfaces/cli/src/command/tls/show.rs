@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use anneal_certificates::pem::{self, Certificate, KeyStatus};
-use anneal_certificates::{describe, now};
+use crate::certificates::pem::{self, Certificate, KeyStatus};
+use crate::certificates::{describe, now};
 use clap::Args;
 use serde::Serialize;
 

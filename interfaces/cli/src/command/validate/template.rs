@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::member::providers;
 use anneal_client::v1;
 use anneal_node::machine::MemoryMonitor;
 use anneal_node::submit::{Compiler, Pool, ReceivedSubmission, SubmitError, SubmittedFile};
-use anneal_server::providers;
 use anneal_template::{Hot, Limits};
 use tokio::runtime::Handle;
 

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::eval::python_eq;
 use anneal_definition::problem::{Reported, WithdrawnError};
 use anneal_definition::value::Value;
-use anneal_template_eval::python_eq;
 
 use crate::compile::fold::{Folder, Uses};
 use crate::field_path::{FieldPath, Step};

@@ -3,10 +3,10 @@
 //! Heat evaluates an output only when the output is read. To match, an evaluation error causes only
 //! a warning when the template is submitted. Reading the output then returns the error.
 
+use crate::eval::function;
 use anneal_definition::problem::{Collector, SourceId, WithdrawnError};
 use anneal_definition::value::Value;
 use anneal_definition::{CompiledOutput, Problem, ProblemCode, body, budget};
-use anneal_template_eval::function;
 
 use crate::compile::condition::{Conditions, EvaluatedConditions, holds};
 use crate::compile::fold::{Folder, Scope, Uses};

@@ -3,7 +3,7 @@
 //! nodes keep their original source positions.
 //!
 //! Constructs with no HOT equivalent are copied unchanged. They are either implemented directly by
-//! [`Function`](anneal_template_eval::function::Function), such as `Fn::Select`, or reported as errors by a later
+//! [`Function`](crate::eval::function::Function), such as `Fn::Select`, or reported as errors by a later
 //! pass.
 
 mod call;

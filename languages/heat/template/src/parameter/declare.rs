@@ -1,8 +1,8 @@
 //! Parses the `parameters` and `parameter_groups` sections of a template.
 
+use crate::eval::{KINDS, ParameterKind};
 use anneal_definition::pattern::Pattern;
 use anneal_definition::{Constraint, budget};
-use anneal_template_eval::{KINDS, ParameterKind};
 
 use super::{Declaration, PSEUDO_PARAMETERS, ParameterConstraint};
 use crate::literal::Reporter;
@@ -328,7 +328,7 @@ fn parse_number_pair(
         };
         let number = match entry.value.kind() {
             NodeKind::Null => continue,
-            NodeKind::Text => anneal_template_eval::parse_number(entry.value.raw_text()),
+            NodeKind::Text => crate::eval::parse_number(entry.value.raw_text()),
             _ => entry.value.number(),
         };
         let Some(number) = number.and_then(|number| number.as_f64()) else {

@@ -1,8 +1,8 @@
 //! Merges the values that several environments specify for one parameter
 //! (`parameter_merge_strategies`).
 
+use crate::eval::{ParameterKind, coerce_parameter};
 use anneal_definition::value::{Entries, Value, number_text};
-use anneal_template_eval::{ParameterKind, coerce_parameter};
 use serde_json::{Number, Value as Json};
 
 use super::Declaration;

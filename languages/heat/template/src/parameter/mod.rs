@@ -4,8 +4,8 @@ mod declare;
 mod merge;
 mod resolve;
 
+use crate::eval::ParameterKind;
 use anneal_definition::{Constraint, Position};
-use anneal_template_eval::ParameterKind;
 use serde_json::Value as Json;
 
 use crate::misread::{ExpectedType, Misread};

@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::eval::{ParameterKind, coerce_parameter, describe_violation};
 use anneal_definition::budget::{self, KEYS_PER_STEP};
 use anneal_definition::problem::{Collector, SourceId};
 use anneal_definition::value::{Value, json_weight};
 use anneal_definition::{
     Constraint, CustomCheck, ParameterValue, ParameterValues, Position, text_constraints,
 };
-use anneal_template_eval::{ParameterKind, coerce_parameter, describe_violation};
 use serde_json::Value as Json;
 
 use super::Declaration;

@@ -5,11 +5,11 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::eval::evaluate_output;
 use anneal_definition::{
     AttributeSchema, ComesAfter, Compiled, Files, Fragment, Head, Input, KnownValue, Limits,
     Lookup, MapCatalog, ParameterValues, SourceText, StackView, TypeSchema,
 };
-use anneal_template_eval::evaluate_output;
 use serde_json::{Value as Json, json};
 
 use super::{CompiledPatch, PatchInput, compile_patch};

@@ -5,6 +5,9 @@
 //! stored, because this crate cannot interpret the Terraform language.
 
 use anneal_changes::configuration::{DATA_SOURCES, current_object};
+use anneal_changes::submission::{
+    Language, Operation, StackReader as _, SubmitError, read_fragment, read_parameters,
+};
 use anneal_proto::stored::v1 as stored;
 use anneal_statemachine::{
     StateMachine,
@@ -13,9 +16,6 @@ use anneal_statemachine::{
     id::{InstanceId, ResourceId, Text},
     row::{ObservedState, ReportedDrift},
     view::InstanceView,
-};
-use anneal_submission::{
-    Language, Operation, StackReader as _, SubmitError, read_fragment, read_parameters,
 };
 use serde_json::{Value, json};
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use anneal_changes::submission::SubmitError;
 use anneal_changes::submitter::ChangeContext;
 use anneal_policy::{POOL_LABEL, Policy, Rule, ineffective_exclusions};
 use anneal_proto::v1::{self, PolicyWarning};
@@ -14,7 +15,6 @@ use anneal_statemachine::{
     row::LeaseState,
     view,
 };
-use anneal_submission::SubmitError;
 use tonic::Status;
 
 use crate::{service::Api, status::to_status};

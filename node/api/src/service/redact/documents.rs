@@ -1,12 +1,12 @@
 //! Redacts templates, environments and files.
 
+use anneal_changes::submission::{
+    StackReader as _, SubmitError, UnknownValues, each_desired, read_fragment,
+};
 use anneal_mask::MASK;
 use anneal_proto::stored::v1::Head;
 use anneal_provider_core::is_hosted;
 use anneal_statemachine::row::DesiredRow;
-use anneal_submission::{
-    StackReader as _, SubmitError, UnknownValues, each_desired, read_fragment,
-};
 use anneal_template::{Fragment, evaluate_partial, folder_of};
 use anneal_worker::scope::visible_schemas;
 use serde_json::Value;

@@ -27,6 +27,9 @@ use std::{
     sync::Arc,
 };
 
+use anneal_changes::submission::{
+    SubmitError, read_fragment, read_head, read_parameters, values::is_secret_by_type,
+};
 use anneal_definition::{nested::is_internal_parameter, provider::RESERVED_KEYS};
 use anneal_provider_core::Registry;
 use anneal_resource::{credentials, quoted};
@@ -37,9 +40,6 @@ use anneal_statemachine::{
     row::{RowKey, RowValue},
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{
-    SubmitError, read_fragment, read_head, read_parameters, values::is_secret_by_type,
-};
 use bytes::Bytes;
 use serde_json::Value;
 

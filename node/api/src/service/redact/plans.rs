@@ -6,9 +6,9 @@
 
 use std::{cell::RefCell, sync::Arc};
 
+use anneal_changes::submission::each_desired;
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 use anneal_resource::credentials;
-use anneal_submission::each_desired;
 use prost::Message as _;
 use tonic::Status;
 

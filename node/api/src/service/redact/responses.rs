@@ -2,13 +2,13 @@
 
 use std::cell::LazyCell;
 
+use anneal_changes::submission::values::is_secret_by_type;
 use anneal_definition::{KnownValue, Lookup};
 use anneal_mask::MASK;
 use anneal_proto::v1::{self, watch_reply::Reply};
 use anneal_provider_core::is_hosted;
 use anneal_provider_core::shown_id;
 use anneal_statemachine::id::{InstanceId, StackId};
-use anneal_submission::values::is_secret_by_type;
 use futures_util::{Stream, StreamExt as _};
 use serde_json::{Map, Value};
 use tonic::Status;

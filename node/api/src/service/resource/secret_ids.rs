@@ -1,11 +1,11 @@
 //! Masks secret physical ids, and the secrets that ids and attributes quote.
 
+use anneal_changes::submission::values::{has_hidden_parameters, is_secret_by_type};
 use anneal_mask::{MASK, SecretSet, is_masked_in_plan};
 use anneal_provider_core::{Registry, scrub, shown_id};
 use anneal_resource::quoted;
 use anneal_statemachine::{id::InstanceId, row::AttributeRow};
 use anneal_store::replica::{Replica, Rows};
-use anneal_submission::values::{has_hidden_parameters, is_secret_by_type};
 
 use super::ResourceSnapshot;
 

@@ -4,8 +4,8 @@
 //! to use. From then on, the review cannot be rejected. An apply that is retried after a failover
 //! reuses the stored id, so the state machine detects the duplicate.
 
+use anneal_changes::submission::{AUTHOR_LIMIT, ReceivedSubmission, request_id};
 use anneal_proto::v1::{self, ReviewState};
-use anneal_submission::{AUTHOR_LIMIT, ReceivedSubmission, request_id};
 use tonic::{Code, Status};
 
 use super::{

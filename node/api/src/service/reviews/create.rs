@@ -2,10 +2,10 @@
 
 use std::{io::Read as _, sync::Arc};
 
+use anneal_changes::submission::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
 use anneal_plan_summary::history;
 use anneal_proto::v1::{self, ReviewState, plan_document, text_part::Kind};
 use anneal_statemachine::{StateMachine, level::Feature};
-use anneal_submission::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
 use anneal_telemetry::clock::now_ms;
 use bytes::Bytes;
 use flate2::{Compression, read::GzEncoder};
@@ -57,7 +57,7 @@ impl Api {
         let header = received.header.clone();
         request_id(&header.request_id).map_err(to_status)?;
         let note = header.note.clone().unwrap_or_default();
-        anneal_submission::note::check(&note).map_err(to_status)?;
+        anneal_changes::submission::note::check(&note).map_err(to_status)?;
         let entries = self
             .replica
             .read(|state| Entry::list(state, Some(&header.namespace)));

@@ -3,15 +3,15 @@
 //!
 //! Heat's API and the web UI call the same services, so these checks cover them too.
 
+use anneal_changes::submission::{
+    Operation, ReceivedSubmission, StackReader as _, SubmitError, require_operation,
+};
 use anneal_changes::submitter::{ChangeContext, SubmitOutcome};
 use anneal_policy::{Approval, Policy};
 use anneal_proto::v1::resolve_request::Verdict;
 use anneal_proto::{snapshot_stack, v1};
 use anneal_statemachine::access::Role;
 use anneal_store::replica::LeadershipView;
-use anneal_submission::{
-    Operation, ReceivedSubmission, StackReader as _, SubmitError, require_operation,
-};
 use tonic::{Request, Status};
 
 use super::plan::{collect, is_destructive, is_stale, weakens_stack};
@@ -201,7 +201,8 @@ impl Api {
         request: &Request<v1::ResolveRequest>,
     ) -> Result<(), Status> {
         let (permit, message) = (Permit::from_request(request)?, request.get_ref());
-        let namespace = anneal_submission::namespace(&message.namespace).map_err(to_status)?;
+        let namespace =
+            anneal_changes::submission::namespace(&message.namespace).map_err(to_status)?;
         let imports = matches!(&message.verdict, Some(Verdict::Present(id)) if !id.is_empty())
             || !message.tainted().is_empty();
         // Return `Ok` for a caller without access to the namespace. The request's ordinary

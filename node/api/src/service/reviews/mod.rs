@@ -15,13 +15,13 @@ mod store;
 
 use std::io::Read as _;
 
+use anneal_changes::submission::{SubmitError, namespace, request_id};
 use anneal_proto::v1::{
     self, ReviewState,
     reviews_client::ReviewsClient,
     reviews_server::{Reviews, ReviewsServer},
 };
 use anneal_statemachine::access::Role;
-use anneal_submission::{SubmitError, namespace, request_id};
 use flate2::read::GzDecoder;
 use tonic::{Code, Request, Response, Status};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use anneal_changes::submission::CurrentStack;
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
-use anneal_submission::CurrentStack;
 use anneal_template::ProblemCode;
 use prost::Message as _;
 use tonic::Status;

@@ -1,10 +1,10 @@
 //! Restrictions for callers with the planner role, who may compute plans but may not read secrets
 //! or change anything.
 
+use anneal_changes::submission::{ReceivedSubmission, SubmitError};
 use anneal_policy::{Policy, Violation};
 use anneal_proto::v1;
 use anneal_statemachine::access::Role;
-use anneal_submission::{ReceivedSubmission, SubmitError};
 use tonic::{Code, Status};
 
 use crate::{

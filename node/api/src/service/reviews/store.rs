@@ -205,7 +205,7 @@ fn cleanup(state: &StateMachine, namespace: &str) -> Vec<RecordWrite> {
 
 impl Api {
     pub(super) async fn find_review(&self, namespace: &str, id: &str) -> Result<Entry, Status> {
-        let namespace = anneal_submission::namespace(namespace).map_err(to_status)?;
+        let namespace = anneal_changes::submission::namespace(namespace).map_err(to_status)?;
         begin_read(&self.replica, false).await?;
         let entry = self.replica.read(|state| Entry::find(state, namespace, id));
         entry.ok_or_else(|| {

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use anneal_changes::submission::{ReceivedSubmission, StackReader as _};
 use anneal_changes::{
     configuration::{PlanningHost, Tie, publication::PublicationRecord},
     submitter::{SubmitOutcome, Submitter, preview},
@@ -17,7 +18,6 @@ use anneal_proto::{
 use anneal_provider_core::activity::{self, Activity};
 use anneal_runtime::observe::observed_ms;
 use anneal_store::replica::Replica;
-use anneal_submission::{ReceivedSubmission, StackReader as _};
 use bytes::Bytes;
 use prost::Message as _;
 use tokio::time::sleep;

@@ -6,12 +6,12 @@
 
 use std::{future::ready, time::Duration};
 
+use anneal_changes::submission::SubmitError;
 use anneal_proto::{
     progress::REPORT_INTERVAL,
     v1::{self, preview_item::Item},
 };
 use anneal_provider_core::activity::{Activity, Snapshot};
-use anneal_submission::SubmitError;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::{sync::watch, time::sleep};
 use tokio_util::task::AbortOnDropHandle;

@@ -4,12 +4,12 @@
 
 use std::{collections::BTreeMap, io};
 
+use anneal_changes::submission::{OmittedFile, namespace};
 use anneal_proto::v1;
 use anneal_store::{
     files::{FileId, FileStore},
     replica::Replica,
 };
-use anneal_submission::{OmittedFile, namespace};
 use bytes::Bytes;
 use tokio::task::spawn_blocking;
 use tonic::{Code, Status};

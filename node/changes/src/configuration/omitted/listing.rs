@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use crate::submission::{CurrentStack, PAGE, SubmitError, read_fragment};
 use anneal_statemachine::{
     StateMachine,
     digest::Digest,
@@ -9,7 +10,6 @@ use anneal_statemachine::{
     view::{Phase, ResourceView},
 };
 use anneal_store::replica::Replica;
-use anneal_submission::{CurrentStack, PAGE, SubmitError, read_fragment};
 use bytes::Bytes;
 
 use crate::configuration::{

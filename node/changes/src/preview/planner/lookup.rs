@@ -1,5 +1,6 @@
 //! Looks up the instances, definitions, schemas and provider configurations that planning needs.
 
+use crate::submission::{StackReader as _, SubmitError, values::read_value};
 use anneal_provider_core::{ObjectState, TypeSchema, Values};
 use anneal_resource::config;
 use anneal_resource::config::ResolvedConfig;
@@ -7,7 +8,6 @@ use anneal_statemachine::command::{Definition, Policy};
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::{InstanceRow, ObservedState};
 use anneal_statemachine::view::InstanceView;
-use anneal_submission::{StackReader as _, SubmitError, values::read_value};
 use bytes::Bytes;
 
 use super::Planner;

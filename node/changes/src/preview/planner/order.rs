@@ -2,8 +2,8 @@
 
 use std::collections::{HashMap, HashSet};
 
+use crate::submission::StackReader as _;
 use anneal_statemachine::id::Text;
-use anneal_submission::StackReader as _;
 
 use super::Planner;
 

@@ -5,9 +5,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anneal_changes::configuration::DirectoryStore;
+use anneal_changes::submission::SubmitError;
 use anneal_memory::DiskSpace;
 use anneal_policy::Policy;
-use anneal_submission::SubmitError;
 
 use super::storage::{PLAN, PREVIEWS, Storage};
 use super::{WorkingDirectories, disk_error, tree};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anneal_changes::configuration::{DirectoryStore, StoredStacks};
-use anneal_submission::stored_head;
+use anneal_changes::submission::stored_head;
 use anneal_terraform::{CONFIGURATIONS_DIR, directory_name};
 
 use super::cache::{Cache, Marker, Snapshot};

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use anneal_changes::submission::SubmitError;
 use anneal_definition::body::TERRAFORM_PROPERTY;
 use anneal_policy::Policy;
 use anneal_proto::peer::v1::LateInputRequest;
 use anneal_provider_core::Sandbox;
-use anneal_submission::SubmitError;
 use anneal_terraform::{FileAccess, local_directory};
 use anneal_tf_compile::late::{
     LATE_MEMBER, LateProvider, ProvisionerInput, pointer, to_json, write_only_values,

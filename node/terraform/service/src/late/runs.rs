@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use anneal_changes::configuration::{
     ConfigurationRequest, FileId, RunPhase, RunRecord, StoredStacks,
 };
+use anneal_changes::submission::SubmitError;
 use anneal_proto::v1::{PassedCredentials, PassedVariable};
 use anneal_provider_core::sandbox::{Run, RunCredentials};
 use anneal_provider_core::{Failure, FailureClass, Sandbox};
-use anneal_submission::SubmitError;
 use prost::Message as _;
 
 use super::home::{Home, Homes};

@@ -7,12 +7,12 @@ use std::collections::btree_map::Entry;
 use std::path::Path;
 
 use anneal_changes::configuration::ConfigurationRequest;
+use anneal_changes::submission::SourceSelector;
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::{
     BACKEND, OutputValue, SourceOutput, SourceStack, hidden, is_record,
 };
 use anneal_proto::v1;
-use anneal_submission::SourceSelector;
 use anneal_tf_modules::Config;
 use anneal_tf_modules::backend::{Backend, LOCAL_PREFIX, normalized, url_location};
 use anneal_tf_plan::{ReadRequest, Response};

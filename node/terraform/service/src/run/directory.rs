@@ -1,8 +1,8 @@
 //! The effects of a plan on the stack's working directory.
 
 use anneal_changes::configuration::{HOME_PLACEMENT, InstanceAction, PlannedHome};
+use anneal_changes::submission::SubmitError;
 use anneal_proto::v1::plan_document::Kind;
-use anneal_submission::SubmitError;
 use anneal_tf_modules::address::ResourceMode;
 use anneal_tf_modules::{Config, ProvisionerWhen};
 use anneal_tf_plan::Plan;

@@ -3,9 +3,9 @@
 use std::fs::{self, File};
 use std::time::SystemTime;
 
+use anneal_changes::submission::SubmitError;
 use anneal_policy::Policy;
 use anneal_proto::v1;
-use anneal_submission::SubmitError;
 use anneal_tf_service::WorkingDirectories;
 
 use crate::project::{CLUSTER, HOST, Project, actions, assert_invalid, assert_stale, text};

@@ -1,9 +1,9 @@
 //! The actions that a plan shows.
 
 use anneal_changes::configuration::InstanceAction;
+use anneal_changes::submission::SubmitError;
 use anneal_policy::Policy;
 use anneal_proto::v1;
-use anneal_submission::SubmitError;
 
 use crate::project::{Project, actions, assert_invalid, text};
 

@@ -6,11 +6,11 @@ use anneal_changes::configuration::{
     ConfigurationPlan, ConfigurationPlanner as _, ConfigurationRequest, InstanceAction, Purpose,
     StoredInstance, StoredStack,
 };
+use anneal_changes::submission::SubmitError;
 use anneal_definition::{Files, Limits};
 use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_provider_core::{Sandbox, Seals};
-use anneal_submission::SubmitError;
 use anneal_tf_modules::address::InstanceAddress;
 use anneal_tf_service::{Configurations, Settings};
 use prost::Message;

@@ -1,9 +1,9 @@
 //! Folds function calls. A call is evaluated immediately if all of its arguments are known.
 
+use crate::eval::function::{self, Function, stack_id};
 use anneal_definition::problem::Reported;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{BASE64, PropertySchema, budget};
-use anneal_template_eval::function::{self, Function, stack_id};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 

@@ -4,9 +4,9 @@
 //! them. The scan finds the data to store with them: included files, and the original spelling of
 //! scalars such as the file mode `0644`.
 
+use crate::eval::function::Function;
 use anneal_definition::PropertySchema;
 use anneal_definition::value::Value;
-use anneal_template_eval::function::Function;
 
 use super::{Folder, included_files, is_verbatim};
 use crate::tree::{Entry, NodeKind, NodeRef};

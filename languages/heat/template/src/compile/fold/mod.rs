@@ -11,13 +11,13 @@ mod source_stack;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::eval::function::{self, Function};
 use anneal_definition::problem::{Reported, WithdrawnError, nearest};
 use anneal_definition::source_stack::SourceStack;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{
     FileContent, Files, Limits, Nested, PropertySchema, Reference, TypeSchema,
 };
-use anneal_template_eval::function::{self, Function};
 
 use crate::compile::condition::Conditions;
 use crate::compile::nested::{CompositeKind, NestingLevel};

@@ -2,8 +2,8 @@
 //! these calls, and treats them as plain maps. Anneal tries to evaluate the call, and falls back to
 //! a plain map if the call is invalid.
 
+use crate::eval::function::{self, Function};
 use anneal_definition::value::{Entries, Value};
-use anneal_template_eval::function::{self, Function};
 
 use super::Folder;
 use crate::legacy::FIRST_VERSION;

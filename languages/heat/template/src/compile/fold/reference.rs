@@ -1,10 +1,10 @@
 //! Compiles and validates references to other resources: `get_resource` and `get_attr`.
 
+use crate::eval::function::{self, Function};
 use anneal_definition::body::GET_RESOURCE;
 use anneal_definition::problem::Reported;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{Reference, TypeSchema};
-use anneal_template_eval::function::{self, Function};
 
 use super::{Folder, Neighbour};
 use crate::compile::nested::{CompositeKind, MEMBER_PREFIX};

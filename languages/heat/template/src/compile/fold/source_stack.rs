@@ -1,10 +1,10 @@
 //! Evaluates `get_attr` calls that read the outputs of another, existing stack. The calls are
 //! replaced with constants at compile time.
 
+use crate::eval::function;
 use anneal_definition::problem::Reported;
 use anneal_definition::source_stack::{OutputValue, SourceOutput, SourceStack};
 use anneal_definition::value::Value;
-use anneal_template_eval::function;
 
 use super::Folder;
 use crate::tree::Entry;

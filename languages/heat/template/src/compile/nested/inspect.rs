@@ -4,12 +4,12 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
+use crate::eval::{evaluate_value, function};
 use anneal_definition::nested::{ALL_GROUPS, NestedView};
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{
     CompiledOutput, CompiledResource, KnownValue, Lookup, ParameterValue, body, budget,
 };
-use anneal_template_eval::{evaluate_value, function};
 
 use super::group::Member;
 use super::join::{self, ExpandedComposite, references_in};

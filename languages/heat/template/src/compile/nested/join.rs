@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::eval::function::{self, Function};
 use anneal_definition::body::{self, BodyExtras};
 use anneal_definition::nested::{RESOLVED_ATTRIBUTE, RESOLVER_SUFFIX, with_marks};
 use anneal_definition::order::dependency_names;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{CompiledOutput, CompiledResource, Definition, Meta, Reference, budget};
-use anneal_template_eval::function::{self, Function};
 use serde_json::Value as Json;
 
 use super::MEMBER_PREFIX;

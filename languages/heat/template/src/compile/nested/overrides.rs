@@ -1,10 +1,10 @@
 //! Applies the changes that a client has made to a nested stack directly. The changes are stored as
 //! described in [`anneal_definition::nested::store_override`].
 
+use crate::eval::function::Function;
 use anneal_definition::ParameterValue;
 use anneal_definition::nested::{OVERRIDE_BASE, OVERRIDE_PREFIX};
 use anneal_definition::value::{Entries, Value};
-use anneal_template_eval::function::Function;
 use serde_json::{Map, Value as Json};
 
 use super::CompositeKind;

@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::eval::function;
 use anneal_definition::body::{self, GET_RESOURCE};
 use anneal_definition::budget::{self, KEYS_PER_STEP};
 use anneal_definition::nested::GROUP_STATE_PREFIX;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{CompiledResource, Definition, ParameterValues};
-use anneal_template_eval::function;
 
 use super::CompositeKind;
 use super::batches::short_digest;

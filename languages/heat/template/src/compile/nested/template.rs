@@ -7,16 +7,16 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use crate::eval::{
+    ParameterKind,
+    function::{self, Function},
+};
 use anneal_definition::budget::{self, KEYS_PER_STEP};
 use anneal_definition::problem::{Collector, SourceId};
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{
     AttributeSchema, Files, Kind, Position, ProblemCode, ProblemMessage, PropertySchema,
     SourceText, TypeSchema, body,
-};
-use anneal_template_eval::{
-    ParameterKind,
-    function::{self, Function},
 };
 use serde_json::Value as Json;
 

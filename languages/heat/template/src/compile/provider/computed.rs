@@ -10,10 +10,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::eval::function::Function;
 use anneal_definition::provider::{DATA_SOURCE_PREFIX, is_location};
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{Catalog, CompiledOutput, CompiledResource, Reference, body, push_pointer};
-use anneal_template_eval::function::Function;
 
 use super::Providers;
 use super::split::{has_secret, is_secret_name};

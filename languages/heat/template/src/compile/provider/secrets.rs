@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::eval::function::Function;
 use anneal_definition::provider::PREFIX;
 use anneal_definition::{Limits, ParameterValue, ParameterValues};
-use anneal_template_eval::function::Function;
 
 use crate::tree::{NodeRef, Tree};
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::eval::{Coercer, PathStep, SchemaViolation, function::Function};
 use anneal_definition::problem::Reported;
 use anneal_definition::value::{Entries, Value};
 use anneal_definition::{Kind, Nested, PropertySchema, TypeSchema};
-use anneal_template_eval::{Coercer, PathStep, SchemaViolation, function::Function};
 
 use crate::compile::fold::Folder;
 use crate::field_path::{FieldPath, Step};

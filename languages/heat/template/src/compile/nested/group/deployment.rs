@@ -1,8 +1,8 @@
 //! Chooses the members of a deployment group: one deployment for each entry of `servers`.
 
+use crate::eval::function::Function;
 use anneal_definition::nested::{RESOLVED_ATTRIBUTE, RESOLVER_SUFFIX};
 use anneal_definition::value::{Entries, Value};
-use anneal_template_eval::function::Function;
 use serde_json::{Value as Json, json};
 
 use super::{Group, GroupResult, Member, Members, PreviousGroup, StoredGroupState, check_count};

@@ -7,9 +7,9 @@
 //! that case, the compiler copies the error into the parent's output, replacing its expression. The
 //! nested output is then no longer referenced, so only the parent's output fails.
 
+use crate::eval::function::{failure, failure_message};
 use anneal_definition::value::Value;
 use anneal_definition::{CompiledOutput, Reference, body};
-use anneal_template_eval::function::{failure, failure_message};
 
 use crate::compile::nested::expand::ExpandedResources;
 use crate::compile::nested::join::CompositeContents;
