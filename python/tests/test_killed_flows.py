@@ -1,8 +1,12 @@
 """Programs that are killed, or that exit, before their flow has finished."""
 
+import re
+import shlex
 import signal
+import sys
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -158,3 +162,16 @@ def test_crash_does_not_make_an_older_object_the_flows_own(sandbox: Sandbox, ann
         for status in (-signal.SIGKILL, 0):
             assert sandbox.run(script, name, -status, check=False, ANNEAL_ENDPOINTS=anneal_member.address).returncode == status
         assert (sandbox.path / name).exists() == (name == "older")
+
+
+def test_read_and_update_example_in_the_guide_runs_as_printed(sandbox: Sandbox) -> None:
+    guide = (Path(__file__).parents[2] / "docs/guides/python-steps.md").read_text()
+    section = guide.split("\n## Checking and updating an object\n")[1].split("\n## ")[0]
+    source, *transcripts = re.findall(r"```\w+\n(.*?)```", section, re.DOTALL)
+    sandbox.write("motd.py", source)
+    commands = re.findall(r"^\$ (.+)\n([^$]*)", "".join(transcripts), re.MULTILINE)
+    assert len(commands) == 4
+    for command, output in commands:
+        program = sandbox.run("-c", command.replace("python", shlex.quote(sys.executable)), executable="sh", check=False)
+        assert program.stdout.splitlines() == output.splitlines(), program
+        assert program.returncode == (1 if command.startswith("CRASH=") else 0), program
