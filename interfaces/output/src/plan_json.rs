@@ -10,7 +10,7 @@ use super::{plan, text};
 
 /// JSON output of a plan.
 #[derive(Debug, Serialize)]
-pub struct Plan {
+pub struct PlanJson {
     plan_id: String,
     base_revision: u64,
     create: u64,
@@ -38,7 +38,7 @@ pub struct Plan {
     observed_at: Option<String>,
 }
 
-impl Plan {
+impl PlanJson {
     /// Combines a plan's summary and resources.
     pub fn new(
         stack: &StackName,

@@ -71,7 +71,7 @@ pub fn details_json(details: v1::ReviewDetails) -> Value {
     let mut value = to_json(&review);
     if let Some(plan) = details.plan {
         let summary = plan.summary.unwrap_or_default();
-        value["plan"] = json!(plan_json::Plan::new(
+        value["plan"] = json!(plan_json::PlanJson::new(
             &stack(&review),
             summary,
             plan.resources

@@ -1,6 +1,6 @@
 //! The result of planning, for templates and Terraform configurations alike.
 //!
-//! A [`Plan`] is what a client sees, and a [`Record`] is what an apply is checked against. This
+//! A [`PlanReport`] is what a client sees, and a [`Record`] is what an apply is checked against. This
 //! crate knows neither language, and performs no I/O.
 
 mod hidden;
@@ -23,7 +23,7 @@ const DOCUMENT_PART_BYTES: usize = 1 << 20;
 
 /// A plan as it is returned to clients.
 #[derive(Clone, Debug, Default)]
-pub struct Plan {
+pub struct PlanReport {
     pub summary: v1::PreviewSummary,
     /// The planned actions, with secrets masked.
     pub resources: Vec<v1::PreviewResource>,
@@ -31,7 +31,7 @@ pub struct Plan {
     pub documents: Vec<(Kind, Vec<u8>)>,
 }
 
-impl Plan {
+impl PlanReport {
     /// Converts the plan to the items of a preview stream.
     pub fn into_items(mut self) -> Vec<v1::PreviewItem> {
         // The plan of a Terraform configuration is already counted, because its text has the totals.

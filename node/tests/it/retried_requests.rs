@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anneal_provider::{
     Applied, ApplyRequest, CallContext, Companion, ConstraintCheck, Failure, LookUpRequest,
-    Observed, Plan, PlanRequest, Provider, ReadRequest, Registry, TypeSchema,
+    Observed, PlanRequest, PlanResponse, Provider, ReadRequest, Registry, TypeSchema,
 };
 use async_trait::async_trait;
 use serde_json::Value;
@@ -35,7 +35,7 @@ impl Provider for Gate {
         response.await.unwrap()
     }
 
-    async fn plan(&self, _: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, _: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         unreachable!("no resource has this type")
     }
 

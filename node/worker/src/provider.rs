@@ -14,9 +14,9 @@ use std::{
 use anneal_proto::worker::v1::{self as proto, call::Action, failure, to_worker::Message};
 use anneal_provider_core::{
     ActionKind, Applied, ApplyRequest, BootTime, CallContext, Failure, FailureClass, FailureEffect,
-    Found, IdScope, IdScopeRequest, LookUpRequest, ObjectState, Observed, OnChange, Plan,
-    PlanRequest, PlannedAction, Prior, Progress, PropertyDifference, PropertyDigests, PropertyPath,
-    Provider, ReadRequest, TypeSchema, Values,
+    Found, IdScope, IdScopeRequest, LookUpRequest, ObjectState, Observed, OnChange, PlanRequest,
+    PlanResponse, PlannedAction, Prior, Progress, PropertyDifference, PropertyDigests,
+    PropertyPath, Provider, ReadRequest, TypeSchema, Values,
 };
 use anneal_statemachine::row::scoped_type;
 use async_trait::async_trait;
@@ -282,17 +282,17 @@ impl Provider for WorkerProvider {
         }
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let schema = self.schema(request.type_name)?;
         let Some(prior) = request.prior else {
-            return Ok(Plan::create());
+            return Ok(PlanResponse::create());
         };
         let mut changed = changed_properties(schema, prior, request.properties);
         changed.retain(|path| !request.unknown.iter().any(|unknown| path.covers(unknown)));
         let because = forcing_replacement(schema, &changed);
         let unknown = request.unknown.iter().cloned();
         let changed: Vec<PropertyPath> = changed.into_iter().chain(unknown).collect();
-        Ok(Plan {
+        Ok(PlanResponse {
             action: match (because.is_empty(), changed.is_empty()) {
                 (false, _) => PlannedAction::Replace { because },
                 (true, false) => PlannedAction::Update { changed },

@@ -34,7 +34,7 @@ use anneal_provider_core::provider::{DeleteEditor, Provider};
 use anneal_provider_core::read_values::{from_private, given};
 use anneal_provider_core::request::{
     ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest,
-    ObjectState, Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
+    ObjectState, Observed, PlanRequest, PlanResponse, Prior, ReadRequest, Values,
 };
 use anneal_provider_core::sandbox::Sandbox;
 use anneal_provider_core::schema::{OnChange, TypeSchema};
@@ -96,9 +96,9 @@ impl Provider for CommandProvider {
         diagnostics
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let Some(prior) = request.prior else {
-            return Ok(Plan::create());
+            return Ok(PlanResponse::create());
         };
         let mut comparison = Comparison::new(&request);
         if let Some(previous) = CommandSpec::from_prior(prior).and_then(|previous| previous.made_of)

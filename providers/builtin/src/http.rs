@@ -43,7 +43,8 @@ use anneal_provider_core::provider::Provider;
 use anneal_provider_core::read_values::{given, to_private};
 use anneal_provider_core::request::{
     ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest,
-    ObjectState, Observed, PartialProperties, Plan, PlanRequest, Prior, ReadRequest, Values,
+    ObjectState, Observed, PartialProperties, PlanRequest, PlanResponse, Prior, ReadRequest,
+    Values,
 };
 use anneal_provider_core::schema::{OnChange, TypeSchema};
 use anneal_provider_core::value::as_text;
@@ -282,9 +283,9 @@ impl Provider for HttpProvider {
         true
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let Some(prior) = request.prior else {
-            return Ok(Plan::create());
+            return Ok(PlanResponse::create());
         };
         let mut comparison = Comparison::new(&request);
         if let Some(previous) = HttpSpec::from_prior(prior) {

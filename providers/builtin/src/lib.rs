@@ -31,7 +31,7 @@ pub use anneal_provider_core::{
     HandoverRequest, HandoverStep, HostLock, Hosts, IdScope, IdScopeRequest, IgnoredPaths,
     ImportRequest, Kind, Limits, Logs, LogsRequest, LookUpRequest, MESSAGE_MAX_BYTES,
     METADATA_PATH, Nested, ObjectClaim, ObjectState, Objects, Observed, Occupant, OccupantRequest,
-    OnChange, PLUGIN_SCOPE_KEY, PartialProperties, Plan, PlanRequest, PlannedAction,
+    OnChange, PLUGIN_SCOPE_KEY, PartialProperties, PlanRequest, PlanResponse, PlannedAction,
     PluginDownload, PluginPeers, Prior, ProcessSandbox, Progress, PropertyDifference,
     PropertyDigests, PropertyPath, PropertySchema, Provider, ReadOnly, ReadRequest,
     ReceivedSignals, Reference, SANDBOX_HEADER, SIGNAL_PATH, SUSPENDED, Sandbox, SandboxSettings,
@@ -43,7 +43,8 @@ pub use anneal_provider_core::{
 };
 #[doc(hidden)]
 pub use anneal_provider_core::{
-    Attention, Certain, Checked, DoubleType, Heard, Lenders, Lent, Made, Recorded, Verdict, Wanted,
+    Attention, Certain, Checked, DoubleType, Heard, Lenders, Lent, Made, Plan, Recorded, Verdict,
+    Wanted,
 };
 pub use command::CommandProvider;
 pub use files::{DirectoryProvider, FileProvider};

@@ -38,8 +38,8 @@ use anneal_provider_core::read_values::{
     from_private, optional_seconds, optional_text, program, text_map, to_private,
 };
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed, Plan,
-    PlanRequest, Prior, PropertyDifference, ReadRequest, Values,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed,
+    PlanRequest, PlanResponse, Prior, PropertyDifference, ReadRequest, Values,
 };
 use anneal_provider_core::sandbox::Sandbox;
 use anneal_provider_core::schema::{
@@ -403,9 +403,9 @@ impl Provider for ProcessProvider {
         diagnostics
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let Some(prior) = request.prior else {
-            return Ok(Plan::create());
+            return Ok(PlanResponse::create());
         };
         let mut comparison = Comparison::new(&request);
         if let Some(previous) = from_private::<ProcessSpec>(prior.private) {

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use anneal_provider_core::{
     AcceptRequest, Accepted, Applied, ApplyRequest, BootTime, CallContext, Capabilities,
     ConstraintCheck, Diagnostic, Duplicate, Failure, HandoverRequest, HandoverStep, IdScope,
-    IdScopeRequest, ImportRequest, LookUpRequest, ObjectState, Observed, OnChange, Plan,
-    PlanRequest, PlannedAction, Prior, PropertyPath, Provider, ReadRequest, SUSPENDED, TypeSchema,
+    IdScopeRequest, ImportRequest, LookUpRequest, ObjectState, Observed, OnChange, PlanRequest,
+    PlanResponse, PlannedAction, Prior, PropertyPath, Provider, ReadRequest, SUSPENDED, TypeSchema,
     Values,
 };
 use async_trait::async_trait;
@@ -177,9 +177,9 @@ impl Provider for OpenStackProvider {
         }
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let Some(prior) = request.prior else {
-            return Ok(Plan::create());
+            return Ok(PlanResponse::create());
         };
         let (kind, schema) = self.kind(request.type_name)?;
         // The stack's cloud configuration has changed. Log in to find out whether the new values
@@ -189,7 +189,7 @@ impl Provider for OpenStackProvider {
             let ctx = planning_context(request.config);
             let operation = self.begin(&ctx, request.type_name, prior).await?;
             if let Some(because) = operation.declared_move().await? {
-                return Ok(Plan {
+                return Ok(PlanResponse {
                     action: PlannedAction::Replace { because },
                     attributes: Values::new(),
                 });
@@ -222,7 +222,7 @@ impl Provider for OpenStackProvider {
             (true, false) => PlannedAction::Update { changed },
             (true, true) => PlannedAction::Nothing,
         };
-        Ok(Plan {
+        Ok(PlanResponse {
             action,
             attributes: Values::new(),
         })

@@ -10,7 +10,7 @@ pub use crate::{
     registry::DuplicateTypeError as DoubleType,
     request::{
         ConstraintCheck as Checked, ObjectState as Made, PartialProperties as Certain,
-        ReceivedSignals as Heard,
+        PlanResponse as Plan, ReceivedSignals as Heard,
     },
 };
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::failure::Failure;
 use crate::path::PropertyPath;
 use crate::read_values::digest;
-use crate::request::{Plan, PlanRequest, PlannedAction, Values};
+use crate::request::{PlanRequest, PlanResponse, PlannedAction, Values};
 use crate::schema::{OnChange, TypeSchema};
 
 /// Digests of the last applied properties, by property name. Digests keep the stored state small
@@ -158,7 +158,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Returns the plan for an existing instance: replace, update or no change.
-    pub fn into_plan(self) -> Plan {
+    pub fn into_plan(self) -> PlanResponse {
         let action = match (self.replaced.is_empty(), self.changed.is_empty()) {
             (false, _) => PlannedAction::Replace {
                 because: self.replaced,
@@ -168,14 +168,14 @@ impl<'a> Comparison<'a> {
             },
             (true, true) => PlannedAction::Nothing,
         };
-        Plan {
+        PlanResponse {
             action,
             attributes: Values::new(),
         }
     }
 }
 
-impl Plan {
+impl PlanResponse {
     /// Returns a plan to create the object, with all attributes unknown.
     pub fn create() -> Self {
         Self {

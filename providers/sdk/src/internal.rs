@@ -12,7 +12,7 @@ use crate::provider::Provider;
 use crate::read_values::from_private;
 use crate::request::{
     ActionKind, Applied, ApplyRequest, ContinueDeleteRequest, Diagnostic, Found, ImportRequest,
-    LookUpRequest, ObjectState, Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
+    LookUpRequest, ObjectState, Observed, PlanRequest, PlanResponse, Prior, ReadRequest, Values,
 };
 use crate::schema::{OnChange, TypeSchema};
 
@@ -33,7 +33,7 @@ pub trait InternalProvider: Send + Sync {
         schema.map_or_else(Vec::new, |schema| schema.check(properties, unknown))
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure>;
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure>;
 
     async fn apply(&self, ctx: &CallContext, request: ApplyRequest<'_>)
     -> Result<Applied, Failure>;
@@ -89,7 +89,7 @@ impl<T: InternalProvider> Provider for T {
         InternalProvider::validate(self, type_name, properties, unknown)
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         InternalProvider::plan(self, request)
     }
 
@@ -164,9 +164,9 @@ pub fn plan_by_digests<State: DeserializeOwned>(
     schema: &TypeSchema,
     on_change: OnChange,
     digests: impl FnOnce(State) -> PropertyDigests,
-) -> Plan {
+) -> PlanResponse {
     let Some(prior) = request.prior else {
-        return Plan::create();
+        return PlanResponse::create();
     };
     let mut comparison = Comparison::new(request);
     if let Some(state) = from_private(prior.private) {

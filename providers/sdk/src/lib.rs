@@ -83,8 +83,8 @@ pub use provider::Provider;
 pub use registry::{DuplicateTypeError, Registry};
 pub use request::{
     ActionKind, Aim, Applied, ApplyRequest, ConstraintCheck, ContinueDeleteRequest, Diagnostic,
-    Found, ImportRequest, LookUpRequest, ObjectState, Observed, PartialProperties, Plan,
-    PlanRequest, PlannedAction, Prior, PropertyDifference, ReadRequest, ReceivedSignals, Signal,
+    Found, ImportRequest, LookUpRequest, ObjectState, Observed, PartialProperties, PlanRequest,
+    PlanResponse, PlannedAction, Prior, PropertyDifference, ReadRequest, ReceivedSignals, Signal,
     Values,
 };
 pub use sandbox::{

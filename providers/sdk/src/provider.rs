@@ -15,7 +15,7 @@ use crate::log_file::{Logs, LogsRequest};
 use crate::path::PropertyPath;
 use crate::request::{
     Applied, ApplyRequest, ConstraintCheck, ContinueDeleteRequest, Diagnostic, ImportRequest,
-    LookUpRequest, ObjectState, Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
+    LookUpRequest, ObjectState, Observed, PlanRequest, PlanResponse, Prior, ReadRequest, Values,
 };
 use crate::schema::TypeSchema;
 
@@ -131,7 +131,7 @@ pub trait Provider: Send + Sync {
     }
 
     /// Returns the action that `apply` would take, without side effects. Used for previews.
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure>;
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure>;
 
     /// Returns a warning for the plan if updating the `changed` properties in place erases data.
     /// Property values that are not known yet are null.

@@ -93,7 +93,7 @@ pub struct PlanRequest<'a> {
 
 /// The response to a [`PlanRequest`].
 #[derive(Clone, Debug, PartialEq)]
-pub struct Plan {
+pub struct PlanResponse {
     /// The action that an apply would take.
     pub action: PlannedAction,
     /// The attributes that are already known before the apply, used to preview dependent resources.

@@ -17,7 +17,7 @@ use crate::path::PropertyPath;
 use crate::provider::{DeleteEditor, Provider};
 use crate::request::{
     Applied, ApplyRequest, ConstraintCheck, ContinueDeleteRequest, Diagnostic, ImportRequest,
-    LookUpRequest, ObjectState, Observed, Plan, PlanRequest, Prior, ReadRequest, Values,
+    LookUpRequest, ObjectState, Observed, PlanRequest, PlanResponse, Prior, ReadRequest, Values,
 };
 use crate::sandbox::Sandbox;
 use crate::schema::TypeSchema;
@@ -134,7 +134,7 @@ impl Provider for SandboxedProvider {
         self.inner.probes_with_partial_values()
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         self.call(self.inner.plan(request)).await
     }
 

@@ -9,7 +9,7 @@ use crate::{
     provider::Provider,
     read_values::{from_private, to_private},
     request::{
-        Applied, ApplyRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
+        Applied, ApplyRequest, LookUpRequest, ObjectState, Observed, PlanRequest, PlanResponse,
         PlannedAction, Prior, ReadRequest, Values,
     },
     schema::{OnChange, TypeSchema},
@@ -78,9 +78,9 @@ impl<T: Objects> Provider for SimpleProvider<T> {
         &self.schema
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let Some(prior) = request.prior else {
-            return Ok(Plan::create());
+            return Ok(PlanResponse::create());
         };
         let action = match self.plan_action(prior, request.properties) {
             PlannedAction::Nothing if !request.unknown.is_empty() => PlannedAction::Replace {
@@ -88,7 +88,7 @@ impl<T: Objects> Provider for SimpleProvider<T> {
             },
             action => action,
         };
-        Ok(Plan {
+        Ok(PlanResponse {
             action,
             attributes: Values::new(),
         })

@@ -1,6 +1,6 @@
 //! Moves live stacks from Heat to Anneal and back, without changing their objects.
 //!
-//! A move has two parts. A [`Plan`] checks, without side effects, that the next owner can adopt the
+//! A move has two parts. A [`MigrationPlan`] checks, without side effects, that the next owner can adopt the
 //! stack. [`Migration::apply`] then performs these steps:
 //!
 //! 1. Export the stack again, and stop if the export differs from the planned export.
@@ -28,4 +28,4 @@ mod software;
 pub use error::Error;
 pub use heat::{Cloud, stacks_by_project};
 pub use migration::Migration;
-pub use plan::{Plan, Progress};
+pub use plan::{MigrationPlan, Progress};

@@ -11,7 +11,7 @@ use anneal_client::{Client, Read, StackName, v1};
 use crate::backup::{Backup, Backups, Direction, MoveState};
 use crate::error::Error;
 use crate::heat::{Cloud, Heat};
-use crate::plan::{Plan, Progress};
+use crate::plan::{MigrationPlan, Progress};
 
 /// Minimum cluster feature level for a migration. At lower levels, a preview does not verify that
 /// the stack's objects can be adopted.
@@ -83,7 +83,7 @@ impl<'a> Migration<'a> {
     ///
     /// Returns an error if the plan has blockers, the stack has changed since the plan, or a step
     /// fails. If [`Self::backup_file`] exists afterwards, a new plan resumes the move.
-    pub async fn apply(&self, plan: Plan) -> Result<(), Error> {
+    pub async fn apply(&self, plan: MigrationPlan) -> Result<(), Error> {
         if !plan.blockers.is_empty() {
             let message = format!(
                 "{} cannot be moved: {}",

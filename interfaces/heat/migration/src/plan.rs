@@ -20,7 +20,7 @@ pub enum Progress {
 
 /// The plan for migrating a stack between Heat and Anneal, with the results of the preflight
 /// checks.
-pub struct Plan {
+pub struct MigrationPlan {
     pub name: String,
     pub progress: Progress,
     /// The resources to adopt. If a resource's `properties` list is not empty, those properties
@@ -33,7 +33,7 @@ pub struct Plan {
     pub(crate) backup: Option<Backup>,
 }
 
-impl Plan {
+impl MigrationPlan {
     pub(crate) fn new(name: &str, progress: Progress) -> Self {
         Self {
             name: name.to_owned(),

@@ -26,7 +26,7 @@ pub enum Command {
     Version,
     Init(Init),
     Validate,
-    Plan(Plan),
+    Plan(PlanArguments),
     /// `apply`, `destroy` and `refresh`.
     Apply(Apply),
     Output(Output),
@@ -69,7 +69,7 @@ pub struct ForceUnlock {
 
 /// Arguments of `plan`.
 #[derive(Debug)]
-pub struct Plan {
+pub struct PlanArguments {
     /// The flags in the syntax of `anneal plan`, except for variables.
     pub native: Vec<String>,
 }

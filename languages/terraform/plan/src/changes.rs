@@ -20,7 +20,7 @@ use crate::state::State;
 ///
 /// Values carry sensitive marks, both from expressions and from provider schemas.
 #[derive(Clone, Debug, Default)]
-pub struct Plan {
+pub struct PlannedChanges {
     /// The root module's variables after defaults and conversion. Ephemeral variables are omitted.
     pub variables: BTreeMap<Name, Value>,
     /// Every managed instance, including unchanged instances, every ephemeral instance, and every
@@ -100,7 +100,7 @@ pub struct DeposedObject {
     pub skip_destroy: bool,
 }
 
-impl Plan {
+impl PlannedChanges {
     /// Returns the address under which the state holds the object that `change` affects.
     pub fn stored_address<'a>(&'a self, change: &'a ResourceChange) -> &'a InstanceAddress {
         let previous = change.previous_address.as_ref();

@@ -7,14 +7,14 @@ use anneal_mask::SecretSet;
 use anneal_tf_value::Value;
 
 use crate::builtin::WithBuiltin;
-use crate::changes::Plan;
+use crate::changes::PlannedChanges;
 use crate::providers::Providers;
 
 /// Shortest string inside a sensitive collection that counts as a secret, in bytes. A shorter part,
 /// such as a user name, would mask unrelated arguments.
 const MIN_PART_BYTES: usize = 6;
 
-impl Plan {
+impl PlannedChanges {
     /// Returns the text of each secret that occurs in a public, computed attribute of the object
     /// that has the secret. An argument can only match by chance.
     pub fn quoted_secrets(&self, providers: &dyn Providers) -> Vec<String> {

@@ -33,7 +33,7 @@ pub use body::{argument_constraint, attribute_as_blocks};
 pub use builtin::{connection_schema, provisioner_schema};
 pub use changes::{
     Action, ActionReason, CheckKind, CheckResult, CheckStatus, DeposedObject, InstanceCheck,
-    OutputChange, Plan, ResourceChange,
+    OutputChange, PlannedChanges, ResourceChange,
 };
 pub use copies::sensitive_strings;
 pub use coverage::{Coverage, DeferralReason};

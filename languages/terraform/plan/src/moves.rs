@@ -10,7 +10,7 @@ use anneal_tf_modules::address::{
 use anneal_tf_modules::{Config, Moved, Removed, Repetition};
 use anneal_tf_syntax::Diagnostic;
 
-use crate::changes::Plan;
+use crate::changes::PlannedChanges;
 use crate::report::Report;
 use crate::state::{State, StateObject};
 
@@ -184,7 +184,7 @@ impl<'a> Refactorings<'a> {
     /// `for_each` are expanded.
     pub(crate) fn check_sources<'m>(
         &self,
-        plan: &Plan,
+        plan: &PlannedChanges,
         instances: impl Fn(&ModulePath) -> Vec<&'m ModuleInstance>,
         report: &Report,
     ) {
@@ -263,7 +263,7 @@ fn apply_move(
     Some(address.resource.instance(&module, address.key.clone()))
 }
 
-fn source_exists(moved: &Moved, base: &ModuleInstance, plan: &Plan) -> bool {
+fn source_exists(moved: &Moved, base: &ModuleInstance, plan: &PlannedChanges) -> bool {
     let module = base.join(moved.from.module());
     let keys = match (
         moved.from.resource(),

@@ -11,7 +11,7 @@ use anneal_tf_value::Value;
 use anneal_tf_value::schema::Schema;
 
 use crate::builtin::WithBuiltin;
-use crate::changes::{Action, Plan};
+use crate::changes::{Action, PlannedChanges};
 use crate::graph::Graph;
 use crate::late::{LateError, LateRequest, LateTarget};
 use crate::moves::Refactorings;
@@ -45,7 +45,11 @@ fn validate_graph(
 /// Validates a configuration, then plans its changes. The plan is `None` if there are errors.
 ///
 /// The work is charged to the thread's evaluation budget, whose allowance grows with each instance.
-pub fn plan(context: Context<'_>, options: &Options, prior: &State) -> (Option<Plan>, Diagnostics) {
+pub fn plan(
+    context: Context<'_>,
+    options: &Options,
+    prior: &State,
+) -> (Option<PlannedChanges>, Diagnostics) {
     let (mut postponed, mut rejection) = (Postponed::new(), None);
     loop {
         let report = Report::default();
@@ -68,7 +72,7 @@ pub fn plan(context: Context<'_>, options: &Options, prior: &State) -> (Option<P
     }
 }
 
-fn changes_objects(plan: &Plan) -> bool {
+fn changes_objects(plan: &PlannedChanges) -> bool {
     plan.resources.iter().any(|change| {
         change.address.resource.mode == ResourceMode::Managed && change.action != Action::NoOp
     })
@@ -95,7 +99,7 @@ pub fn plan_import(
     options: &Options,
     prior: &State,
     (address, id): (&InstanceAddress, &str),
-) -> (Option<Plan>, Diagnostics) {
+) -> (Option<PlannedChanges>, Diagnostics) {
     let report = Report::default();
     let options = Options {
         variables: options.variables.clone(),
@@ -118,7 +122,7 @@ fn try_plan(
     prior: &State,
     report: &Report,
     postponed: &Postponed,
-) -> Option<(Plan, Obstacles)> {
+) -> Option<(PlannedChanges, Obstacles)> {
     let refactorings = Refactorings::new(context.config, report);
     let objects = refactorings.apply(prior, report);
     let undeclared = (objects.iter()).filter(|(address, _)| {

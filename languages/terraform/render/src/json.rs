@@ -19,7 +19,7 @@ use std::io::{self, Write};
 
 use anneal_tf_functions::format_unix_time;
 use anneal_tf_modules::{InputValues, LANGUAGE_VERSION, Module};
-use anneal_tf_plan::{Context, Plan, StateObject};
+use anneal_tf_plan::{Context, PlannedChanges, StateObject};
 
 pub use self::diagnostics::{diagnostic, write_validation};
 pub use self::state::write_state;
@@ -32,7 +32,7 @@ const PLAN_FORMAT_VERSION: &str = "1.2";
 /// The output is written in chunks, so `out` needs no buffer and the document is never in memory.
 pub fn write_plan(
     out: &mut dyn Write,
-    plan: &Plan,
+    plan: &PlannedChanges,
     context: Context<'_>,
     inputs: &InputValues,
 ) -> io::Result<()> {
@@ -43,7 +43,7 @@ pub fn write_plan(
 /// lists them and policy tools look. `deposed` holds their stored state by key.
 pub fn write_plan_with_deposed(
     out: &mut dyn Write,
-    plan: &Plan,
+    plan: &PlannedChanges,
     context: Context<'_>,
     inputs: &InputValues,
     deposed: &BTreeMap<String, StateObject>,
@@ -53,7 +53,7 @@ pub fn write_plan_with_deposed(
 
 fn write(
     out: &mut dyn Write,
-    plan: &Plan,
+    plan: &PlannedChanges,
     context: Context<'_>,
     inputs: &InputValues,
     deposed: Option<&BTreeMap<String, StateObject>>,

@@ -5,14 +5,14 @@ use std::io::{self, Write};
 
 use anneal_message::Totals;
 use anneal_tf_modules::address::{InstanceAddress, InstanceKey, ModuleInstance};
-use anneal_tf_plan::{Action, ActionReason, Plan, ResourceChange};
+use anneal_tf_plan::{Action, ActionReason, PlannedChanges, ResourceChange};
 use serde_json::{Map, Value, json};
 
 use crate::{deposed, render};
 
 /// Writes the messages as a JSON array. They lack `@level`, `@module` and `@timestamp`, which the
 /// client adds when it prints them.
-pub fn write_plan(out: &mut dyn Write, plan: &Plan) -> io::Result<()> {
+pub fn write_plan(out: &mut dyn Write, plan: &PlannedChanges) -> io::Result<()> {
     let drift = plan.drift.iter().map(|drift| {
         let (address, action) = (&drift.address, action_name(drift.action));
         let text = format!("{address}: Drift detected ({action})");
@@ -113,7 +113,7 @@ fn reason_name(reason: ActionReason) -> &'static str {
     }
 }
 
-fn summary(plan: &Plan) -> Value {
+fn summary(plan: &PlannedChanges) -> Value {
     let totals = render::totals(plan);
     let (add, remove) = (
         totals.create + totals.replace,
@@ -137,7 +137,7 @@ fn summary(plan: &Plan) -> Value {
     json!({"@message": format!("Plan: {totals}."), "changes": changes, "type": "change_summary"})
 }
 
-fn outputs(plan: &Plan) -> Option<Value> {
+fn outputs(plan: &PlannedChanges) -> Option<Value> {
     let outputs = plan.outputs.iter().map(|(name, output)| {
         let sensitive = (output.before.marks() | output.after.marks()).sensitive;
         let entry = json!({"sensitive": sensitive, "action": action_name(output.action)});

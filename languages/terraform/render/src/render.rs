@@ -16,7 +16,9 @@ mod values;
 use std::io::{self, Write};
 
 use anneal_message::Totals;
-use anneal_tf_plan::{Action, CheckKind, CheckStatus, DeposedObject, Plan, ResourceChange};
+use anneal_tf_plan::{
+    Action, CheckKind, CheckStatus, DeposedObject, PlannedChanges, ResourceChange,
+};
 
 pub use self::resource::cause;
 use crate::deposed;
@@ -42,7 +44,11 @@ pub struct Options<'a> {
 
 /// Writes a plan as text: drift, resource changes and their totals, output changes, checks,
 /// deferred blocks and deposed objects.
-pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options<'_>) -> io::Result<()> {
+pub fn write_plan(
+    out: &mut impl Write,
+    plan: &PlannedChanges,
+    options: Options<'_>,
+) -> io::Result<()> {
     let mut printer = Printer::new(options.color, options.secrets);
     let drift = plan
         .drift
@@ -140,7 +146,7 @@ fn legend(printer: &mut Printer, changes: &[&ResourceChange]) {
 }
 
 /// Counts the actions of a plan, as its text shows them.
-pub fn totals(plan: &Plan) -> Totals {
+pub fn totals(plan: &PlannedChanges) -> Totals {
     let mut totals = Totals::default();
     let deposed = plan
         .deposed
@@ -173,7 +179,7 @@ pub fn totals(plan: &Plan) -> Totals {
     totals
 }
 
-fn outputs(printer: &mut Printer, plan: &Plan) {
+fn outputs(printer: &mut Printer, plan: &PlannedChanges) {
     let changed = plan
         .outputs
         .iter()
@@ -194,7 +200,7 @@ fn outputs(printer: &mut Printer, plan: &Plan) {
     }
 }
 
-fn deferred(printer: &mut Printer, plan: &Plan) {
+fn deferred(printer: &mut Printer, plan: &PlannedChanges) {
     if !plan.deferred.is_empty() {
         printer.blank();
         printer.heading("Deferred until these changes are applied:");
@@ -204,7 +210,7 @@ fn deferred(printer: &mut Printer, plan: &Plan) {
     }
 }
 
-fn deposed(printer: &mut Printer, plan: &Plan) {
+fn deposed(printer: &mut Printer, plan: &PlannedChanges) {
     for (action, heading) in [
         (
             Action::Delete,
@@ -231,7 +237,7 @@ fn deposed(printer: &mut Printer, plan: &Plan) {
 
 /// Prints the "Checks:" section of a plan. Lists every `check` block. Lists other conditions, such
 /// as preconditions, only if they have not passed.
-fn checks(printer: &mut Printer, plan: &Plan) {
+fn checks(printer: &mut Printer, plan: &PlannedChanges) {
     let shown = (plan.checks.iter())
         .filter(|check| check.kind == CheckKind::Check || check.status() != CheckStatus::Pass);
     for (index, check) in shown.enumerate() {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::submission::{ReceivedSubmission, SubmitError};
-use anneal_plan_summary::Plan;
+use anneal_plan_summary::PlanReport;
 use anneal_proto::v1::{self, plan_document::Kind};
 use anneal_statemachine::{
     StateMachine,
@@ -45,7 +45,7 @@ impl Submitter {
         };
         let mut documents = vec![(kind, plan.document), (Kind::Record, plan.record)];
         documents.extend(plan.extra_documents);
-        let plan = Plan {
+        let plan = PlanReport {
             summary: plan.summary,
             resources: plan.resources,
             documents,

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::submission::{ReceivedSubmission, SubmitError};
-use anneal_plan_summary::Plan;
+use anneal_plan_summary::PlanReport;
 use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
 
@@ -67,7 +67,7 @@ pub async fn preview(
     summary.has_changes |= acts > 0 || !summary.unknown_groups.is_empty();
     let warnings = submitter.check_constraints(checks, &received).await?;
     summary.warnings.extend(warnings);
-    let plan = Plan {
+    let plan = PlanReport {
         summary,
         resources,
         documents: Vec::new(),

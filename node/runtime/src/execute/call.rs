@@ -288,7 +288,7 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use anneal_provider_core::{Plan, TypeSchema, Values};
+    use anneal_provider_core::{PlanResponse, TypeSchema, Values};
     use async_trait::async_trait;
     use tokio::sync::watch;
     use tokio_util::sync::CancellationToken;
@@ -304,7 +304,7 @@ mod tests {
             &[]
         }
 
-        async fn plan(&self, _: PlanRequest<'_>) -> Result<Plan, Failure> {
+        async fn plan(&self, _: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
             Err(Failure::refused("not used in these tests"))
         }
 

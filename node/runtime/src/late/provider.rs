@@ -6,8 +6,9 @@ use std::sync::Arc;
 use anneal_proto::peer::v1::LateInputRequest;
 use anneal_provider_core::{
     AcceptRequest, Accepted, Applied, ApplyRequest, CallContext, Diagnostic, Failure,
-    FailureEffect, ImportRequest, Logs, LogsRequest, LookUpRequest, ObjectState, Observed, Plan,
-    PlanRequest, PropertyPath, Provider, ReadRequest, TERRAFORM_PROPERTY, TypeSchema, Values,
+    FailureEffect, ImportRequest, Logs, LogsRequest, LookUpRequest, ObjectState, Observed,
+    PlanRequest, PlanResponse, PropertyPath, Provider, ReadRequest, TERRAFORM_PROPERTY, TypeSchema,
+    Values,
 };
 use anneal_resource::secrets::{masked, texts_of};
 use async_trait::async_trait;
@@ -245,7 +246,7 @@ impl Provider for LateProvider {
         self.inner.probes_with_partial_values()
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         self.inner.plan(request).await
     }
 

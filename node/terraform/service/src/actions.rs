@@ -11,7 +11,8 @@ use anneal_provider_core::ObjectState;
 use anneal_terraform::{PortableState, RefreshedState};
 use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
 use anneal_tf_plan::{
-    Action, ActionReason, Context, Plan, Refactorings, ResourceChange, StateObject, resource_schema,
+    Action, ActionReason, Context, PlannedChanges, Refactorings, ResourceChange, StateObject,
+    resource_schema,
 };
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::{Value, json};
@@ -30,7 +31,7 @@ use crate::stored::{Stored, applied_provider, managed_address};
 ///
 /// Fails if the resource has only moved, because an instance without an object cannot move.
 pub(crate) fn add_unfinished_deletions(
-    plan: &mut Plan,
+    plan: &mut PlannedChanges,
     stored: &Stored<'_>,
     context: Context<'_>,
     survives: impl Fn(&str) -> bool,
@@ -99,7 +100,7 @@ pub(crate) fn add_unfinished_deletions(
 }
 
 /// Returns the instances that an earlier apply has yet to delete, and that `plan` does not cover.
-pub(crate) fn untargeted_deletions(plan: &Plan, stored: &Stored<'_>) -> BTreeSet<u64> {
+pub(crate) fn untargeted_deletions(plan: &PlannedChanges, stored: &Stored<'_>) -> BTreeSet<u64> {
     let planned = plan.resources.iter().map(|it| plan.stored_address(it));
     let planned: BTreeSet<_> = planned.collect();
     let instances = stored.stack.instances.iter();
@@ -118,7 +119,7 @@ pub(crate) fn untargeted_deletions(plan: &Plan, stored: &Stored<'_>) -> BTreeSet
 /// Returns the planned actions on managed resources. Set `imports_all` if the prior state comes
 /// from a Terraform state file, whose objects must all be imported.
 pub(crate) fn managed(
-    plan: &Plan,
+    plan: &PlannedChanges,
     stored: &Stored<'_>,
     imports_all: bool,
 ) -> Result<Vec<PlannedInstance>, Diagnostic> {
@@ -181,7 +182,7 @@ pub(crate) fn managed(
 
 /// Returns the state that the plan has read from the object of `change`, as an engine reports it.
 pub(crate) fn read_state(
-    plan: &Plan,
+    plan: &PlannedChanges,
     change: &ResourceChange,
     stored: &StoredInstance,
 ) -> Result<ObjectState, String> {
@@ -200,7 +201,7 @@ pub(crate) fn read_state(
 /// Plans `action` for the existing instance that `change` affects. If the resource has moved, uses
 /// the previous address, under which the instance is still stored.
 fn existing(
-    plan: &Plan,
+    plan: &PlannedChanges,
     change: &ResourceChange,
     stored: &Stored<'_>,
     action: InstanceAction,
@@ -271,7 +272,7 @@ fn export(change: &ResourceChange, object: &StateObject) -> Result<(String, Byte
 /// Returns the data sources whose stored results are out of date. The apply stores the result that
 /// the plan read, or reads the data source if the plan deferred the read.
 pub(crate) fn outdated_data_sources(
-    plan: &Plan,
+    plan: &PlannedChanges,
     stored: &Stored<'_>,
     compiled: &Compiled,
 ) -> Vec<PlannedInstance> {

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use anneal_tf_modules::Config;
 use anneal_tf_modules::address::{ConfigResource, ResourceMode};
-use anneal_tf_plan::{Action, DeferralReason, Plan};
+use anneal_tf_plan::{Action, DeferralReason, PlannedChanges};
 use anneal_tf_syntax::{Diagnostic, Diagnostics};
 use anneal_tf_value::Value;
 
@@ -24,7 +24,7 @@ const ADVICE: &str = "To upload the path, add the rule `!PATH` to .terraformigno
 /// `exists` looks for a path in the member's copy, which also holds generated files.
 pub(crate) fn check(
     config: &Config,
-    plan: &mut Plan,
+    plan: &mut PlannedChanges,
     upload: &UploadView,
     exists: impl Fn(&Path) -> bool,
 ) -> Result<Diagnostics, Diagnostic> {
@@ -100,7 +100,7 @@ pub(crate) fn check(
 /// stack's directory.
 pub(crate) fn shared<'a>(
     config: &Config,
-    plan: &'a Plan,
+    plan: &'a PlannedChanges,
     upload: &UploadView,
 ) -> Vec<(&'a str, &'a str)> {
     let objects = plan.prior_state.resources.iter().filter(|(address, _)| {
@@ -123,7 +123,12 @@ pub(crate) fn shared<'a>(
 }
 
 /// Returns whether a provisioner may edit the `archive` at `path` for a later resource.
-fn may_be_edited(config: &Config, plan: &Plan, archive: &ConfigResource, path: &str) -> bool {
+fn may_be_edited(
+    config: &Config,
+    plan: &PlannedChanges,
+    archive: &ConfigResource,
+    path: &str,
+) -> bool {
     let mut awaited = plan.dependencies.values().flat_map(|blocks| blocks.iter());
     awaited.any(|block| {
         let mut provisioners = config
@@ -149,7 +154,7 @@ fn is_downloaded(name: &Path) -> bool {
 }
 
 /// Returns whether the apply may write the missing files before it packs the archive `block`.
-fn may_generate_files(config: &Config, plan: &Plan, block: &ConfigResource) -> bool {
+fn may_generate_files(config: &Config, plan: &PlannedChanges, block: &ConfigResource) -> bool {
     let (mut pending, mut seen) = (vec![block], BTreeSet::new());
     while let Some(block) = pending.pop() {
         if config.resource(block).is_some_and(|resource| {

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_changes::configuration::{BlockGraph, PlannedInstance};
 use anneal_tf_modules::address::ConfigResource;
-use anneal_tf_plan::{Action, Plan};
+use anneal_tf_plan::{Action, PlannedChanges};
 
 use crate::stored::{Stored, managed_address};
 
 /// Builds the graph of configuration blocks that orders deletions. The graph is empty if nothing is
 /// deleted. The old and the new address of a moved block share a node.
 pub(crate) fn graph(
-    plan: &Plan,
+    plan: &PlannedChanges,
     stored: &Stored<'_>,
     instances: &[PlannedInstance],
     is_destroy: bool,
@@ -126,7 +126,7 @@ pub(crate) fn graph(
 /// Maps each block to the positions of the blocks that delete an object last, and on which it depends
 /// directly or indirectly in the new configuration.
 fn users_of_successors<'a>(
-    plan: &'a Plan,
+    plan: &'a PlannedChanges,
     positions: &BTreeMap<ConfigResource, usize>,
 ) -> BTreeMap<&'a ConfigResource, BTreeSet<usize>> {
     let mut dependents = BTreeMap::<_, Vec<_>>::new();

@@ -10,8 +10,9 @@ use anneal_provider_core::activity::Activity;
 use anneal_tf_functions::Host;
 use anneal_tf_modules::address::{InstanceAddress, ProviderAddress, ResourceMode};
 use anneal_tf_plan::{
-    ImportRequest, MoveRequest, Plan, PlanRequest, PlannedObject, ProviderInstance, ProviderObject,
-    Providers, ReadRequest, RefreshRequest, Response, UpgradeRequest, ValidateRequest,
+    ImportRequest, MoveRequest, PlanRequest, PlannedChanges, PlannedObject, ProviderInstance,
+    ProviderObject, Providers, ReadRequest, RefreshRequest, Response, UpgradeRequest,
+    ValidateRequest,
 };
 use anneal_tf_plan_io::providers::Plugins;
 use anneal_tf_value::schema::{FunctionSchema, Schema};
@@ -33,7 +34,7 @@ const MAX_LISTED: usize = 10_000;
 pub(crate) fn store_addresses(
     values: &mut ParameterValues,
     stored: &Stored<'_>,
-    plan: &Plan,
+    plan: &PlannedChanges,
     is_listed: bool,
 ) {
     let earlier = stored.stack.parameters.get(DATA_SOURCES);

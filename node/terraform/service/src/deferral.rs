@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_tf_modules::Config;
 use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ResourceMode};
-use anneal_tf_plan::{Action, DeferralReason, Plan, ResourceChange};
+use anneal_tf_plan::{Action, DeferralReason, PlannedChanges, ResourceChange};
 use anneal_tf_syntax::{AccessorKind, Diagnostic, Expr, StepKind};
 
 use crate::stored::Stored;
@@ -19,7 +19,7 @@ use crate::stored::Stored;
 ///
 /// Fails if the deferred blocks need those very changes, or if a `-replace` would be lost.
 pub(crate) fn extend(
-    plan: &mut Plan,
+    plan: &mut PlannedChanges,
     config: &Config,
     stored: &Stored<'_>,
     replace: &[String],
@@ -89,7 +89,7 @@ impl Tie {
     }
 }
 
-fn find_tie(plan: &Plan, config: &Config, objects: &Objects) -> Option<Tie> {
+fn find_tie(plan: &PlannedChanges, config: &Config, objects: &Objects) -> Option<Tie> {
     let changes =
         Vec::from_iter(changes(plan).map(|change| (change.address.config_resource(), change)));
     let mut blocks = plan.deferred.keys();
@@ -117,7 +117,7 @@ fn find_tie(plan: &Plan, config: &Config, objects: &Objects) -> Option<Tie> {
     })
 }
 
-fn changes(plan: &Plan) -> impl Iterator<Item = &ResourceChange> {
+fn changes(plan: &PlannedChanges) -> impl Iterator<Item = &ResourceChange> {
     plan.resources.iter().filter(|change| {
         change.address.resource.mode == ResourceMode::Managed && change.action != Action::NoOp
     })
@@ -164,7 +164,7 @@ fn may_trigger(expr: &Expr, change: &ResourceChange, objects: &[InstanceAddress]
 }
 
 /// Returns whether applying `plan` may supply a value that `block` lacks.
-fn has_changed_dependency(plan: &Plan, block: &ConfigResource) -> bool {
+fn has_changed_dependency(plan: &PlannedChanges, block: &ConfigResource) -> bool {
     let (mut pending, mut upstream) = (vec![block], BTreeSet::new());
     while let Some(block) = pending.pop() {
         if upstream.insert(block)

@@ -7,7 +7,7 @@ use anneal_changes::configuration::{PlannedInstance, StoredStack};
 use anneal_proto::v1::{self, plan_document::Kind};
 use anneal_tf_modules::InputValues;
 use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
-use anneal_tf_plan::{Action, Context, DeposedObject, Plan, StateObject};
+use anneal_tf_plan::{Action, Context, DeposedObject, PlannedChanges, StateObject};
 use anneal_tf_render::{json, messages, render};
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::Value;
@@ -17,7 +17,7 @@ use crate::stored::{Stored, assign_types, managed_address, mark_attributes};
 /// Returns the replaced objects that still await their deletion, except for those in `postponed`.
 pub(crate) fn deposed(
     context: Context<'_>,
-    plan: &Plan,
+    plan: &PlannedChanges,
     stack: &StoredStack,
     postponed: &BTreeSet<u64>,
 ) -> Vec<DeposedObject> {
@@ -61,7 +61,7 @@ fn deposed_states(stack: &StoredStack, context: Context<'_>) -> BTreeMap<String,
 
 /// Summarizes a plan: the number of changes of each kind, and the blocks that are deferred to a
 /// later plan.
-pub(crate) fn counts(plan: &Plan, instances: &[PlannedInstance]) -> v1::PreviewSummary {
+pub(crate) fn counts(plan: &PlannedChanges, instances: &[PlannedInstance]) -> v1::PreviewSummary {
     let totals = render::totals(plan);
     let unchanged = plan.resources.iter().filter(|change| {
         change.address.resource.mode == ResourceMode::Managed && change.action == Action::NoOp
@@ -84,7 +84,7 @@ pub(crate) fn counts(plan: &Plan, instances: &[PlannedInstance]) -> v1::PreviewS
 /// Returns the secrets that public values of the plan may quote. Call this before the marks for
 /// display are added, because the values that were computed from a copy have no marks.
 pub(crate) fn quoted_secrets(
-    plan: &Plan,
+    plan: &PlannedChanges,
     context: Context<'_>,
     stored: &Stored<'_>,
 ) -> Vec<String> {
@@ -109,7 +109,7 @@ pub(crate) fn quoted_secrets(
 ///
 /// The stored marks are those of the last plan. They lack a secret that was copied through the
 /// `output` of a `terraform_data`, or that an unknown value selected.
-pub(crate) fn mask_stored_secrets(plan: &mut Plan, stored: &Stored<'_>) {
+pub(crate) fn mask_stored_secrets(plan: &mut PlannedChanges, stored: &Stored<'_>) {
     let changes = plan.resources.iter_mut().chain(&mut plan.drift);
     for change in changes.filter(|change| !change.before.is_null()) {
         let address = change.previous_address.as_ref();
@@ -139,7 +139,7 @@ pub(crate) fn write(
     configuration: &v1::Configuration,
     context: Context<'_>,
     inputs: &InputValues,
-    plan: &Plan,
+    plan: &PlannedChanges,
     secrets: &[String],
     notes: &[String],
 ) -> Result<Vec<u8>, Diagnostic> {
@@ -169,7 +169,7 @@ pub(crate) fn extras(
     configuration: &v1::Configuration,
     context: Context<'_>,
     inputs: &InputValues,
-    plan: &Plan,
+    plan: &PlannedChanges,
     stored: &Stored<'_>,
 ) -> Vec<(Kind, Vec<u8>)> {
     let kinds: BTreeSet<Kind> = configuration.extra_documents().collect();

@@ -9,7 +9,7 @@ use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::hidden;
 use anneal_provider_core::Sandbox;
 use anneal_tf_modules::address::ProviderAddress;
-use anneal_tf_plan::{Plan, Providers};
+use anneal_tf_plan::{PlannedChanges, Providers};
 use serde_json::{Map, Value as Json};
 
 use crate::pin::uses_disk;
@@ -62,7 +62,7 @@ impl Environments {
         self,
         values: &mut ParameterValues,
         stored: &Stored<'_>,
-        plan: &Plan,
+        plan: &PlannedChanges,
         skips_reads: bool,
     ) {
         let has_read_all = !skips_reads && !plan.coverage.is_limited();
@@ -124,7 +124,12 @@ mod tests {
                 digests: Map::from_iter([("aws".to_owned(), Json::from(digest))]),
             };
             let mut values = ParameterValues::new();
-            environments.store(&mut values, &Stored::new(&stack), &Plan::default(), false);
+            environments.store(
+                &mut values,
+                &Stored::new(&stack),
+                &PlannedChanges::default(),
+                false,
+            );
             assert_eq!(values[PARAMETER].value["aws"], "first");
             stack.parameters = values;
         }

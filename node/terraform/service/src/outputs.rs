@@ -6,7 +6,7 @@ use anneal_changes::configuration::ConfigurationPlan;
 use anneal_definition::{Compiled, CompiledOutput, KnownValue, Lookup};
 use anneal_tf_compile::{constant_output, output_references, output_value};
 use anneal_tf_modules::Config;
-use anneal_tf_plan::Plan;
+use anneal_tf_plan::PlannedChanges;
 use bytes::Bytes;
 
 use crate::stored::Stored;
@@ -19,7 +19,7 @@ const MAX_LAST_VALUES_BYTES: usize = 256 << 10;
 /// risk.
 pub(crate) fn last_values(
     change: &ConfigurationPlan,
-    plan: &Plan,
+    plan: &PlannedChanges,
     config: &Config,
     stored: &Stored<'_>,
 ) -> BTreeMap<String, Bytes> {

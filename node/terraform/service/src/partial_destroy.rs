@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use anneal_definition::{Compiled, CompiledOutput, Evaluator as _, KnownValue, Lookup, Reference};
 use anneal_tf_compile::HclEvaluator;
 use anneal_tf_modules::Config;
-use anneal_tf_plan::{Action, Plan};
+use anneal_tf_plan::{Action, PlannedChanges};
 
 use crate::stored::{Stored, managed_address};
 
@@ -16,7 +16,7 @@ use crate::stored::{Stored, managed_address};
 pub(crate) fn keep_remainder(
     compiled: &mut Compiled,
     config: &Config,
-    plan: &Plan,
+    plan: &PlannedChanges,
     stored: &Stored<'_>,
 ) -> BTreeSet<String> {
     let retained = retained(plan, stored);
@@ -39,7 +39,7 @@ pub(crate) fn keep_remainder(
 ///
 /// A resource is dropped if the plan deletes or forgets it, or if it has no instance. Data sources
 /// and conditions that reference a dropped resource are dropped too.
-fn retained(plan: &Plan, stored: &Stored<'_>) -> BTreeSet<String> {
+fn retained(plan: &PlannedChanges, stored: &Stored<'_>) -> BTreeSet<String> {
     let mut retained = stored.stack.declared.clone();
     retained.retain(|name| stored.current.contains_key(&**name));
     // An object that was deleted externally appears only in the plan's drift, so check that list

@@ -5,7 +5,7 @@ use std::path::Path;
 use anneal_terraform::FileAccess;
 use anneal_tf_modules::Config;
 use anneal_tf_modules::address::{InstanceAddress, ProviderAddress, ResourceMode};
-use anneal_tf_plan::Plan;
+use anneal_tf_plan::PlannedChanges;
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::Value;
 
@@ -25,7 +25,7 @@ pub(crate) fn uses_disk(provider: &ProviderAddress) -> bool {
 /// directory at apply time.
 pub(crate) fn is_needed(
     config: &Config,
-    plan: &Plan,
+    plan: &PlannedChanges,
     files: &FileAccess,
     root: &Path,
     apply_top: &str,
@@ -42,7 +42,7 @@ pub(crate) fn is_needed(
 
 /// Returns the managed resources with an argument that contains the absolute path `apply_top`.
 pub(crate) fn storing_path<'a>(
-    plan: &'a Plan,
+    plan: &'a PlannedChanges,
     apply_top: &'a str,
 ) -> impl Iterator<Item = &'a InstanceAddress> {
     fn contains(value: &Value, path: &str) -> bool {
@@ -58,7 +58,7 @@ pub(crate) fn storing_path<'a>(
 
 /// Warns that the plan depends on a program that sees the upload instead of the user's checkout.
 /// Nothing can tell which files a program opens, or what the program makes of a missing file.
-pub(crate) fn warn_about_programs(config: &Config, plan: &Plan) -> Option<Diagnostic> {
+pub(crate) fn warn_about_programs(config: &Config, plan: &PlannedChanges) -> Option<Diagnostic> {
     let mut instances = plan.configs.keys();
     let address = instances.find(|address| &*address.resource.type_name == "external")?;
     let block = config.resource(&address.config_resource())?;

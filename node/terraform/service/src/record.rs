@@ -14,7 +14,7 @@ use anneal_plan_summary::{Base, RecordedChange, Reviewed, Stale};
 use anneal_proto::v1;
 use anneal_tf_modules::address::InstanceAddress;
 use anneal_tf_modules::{InputValues, Loaded};
-use anneal_tf_plan::{Plan, ResourceChange};
+use anneal_tf_plan::{PlannedChanges, ResourceChange};
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::{Name, Value, json};
 use prost::Message;
@@ -151,7 +151,7 @@ impl Record {
     /// plan are left out of the digest, because they may be known by now.
     pub(crate) fn set_changes(
         &mut self,
-        plan: &Plan,
+        plan: &PlannedChanges,
         instances: &[PlannedInstance],
         stored: &Stored<'_>,
         reviewed: Option<&Self>,
@@ -186,7 +186,7 @@ impl Record {
 
     /// Records the changed arguments that a refresh-only plan shows. Read-only attributes do not
     /// count, because some have a different value at every read.
-    fn set_drift(&mut self, plan: &Plan) {
+    fn set_drift(&mut self, plan: &PlannedChanges) {
         for drift in plan.drift.iter().filter(|drift| !drift.after.is_null()) {
             let attributes = drift.schema.block.attributes.iter();
             let read_only = attributes.filter(|(_, it)| !it.optional && !it.required);

@@ -13,7 +13,7 @@ use anneal_changes::configuration::StoredInstance;
 use anneal_definition::provider::possible_location_pointers;
 use anneal_tf_compile::late::LATE_KEY;
 use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
-use anneal_tf_plan::{Action, Plan, ProviderInstance};
+use anneal_tf_plan::{Action, PlannedChanges, ProviderInstance};
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::Value;
 use serde_json::Value as Json;
@@ -65,7 +65,7 @@ impl Evidence<'_> {
 ///
 /// Fails if a provider finds none of its objects, and one of its [`ACCOUNT_SETTINGS`] has changed.
 pub(crate) fn check(
-    plan: &Plan,
+    plan: &PlannedChanges,
     stored: &Stored<'_>,
     skipped: &BTreeSet<ProviderInstance>,
 ) -> Result<Vec<String>, Diagnostic> {
@@ -109,7 +109,7 @@ pub(crate) fn check(
 }
 
 /// Returns the providers that have found an object, ignoring the objects that the plan leaves out.
-fn providers_with_objects(plan: &Plan) -> BTreeSet<&ProviderInstance> {
+fn providers_with_objects(plan: &PlannedChanges) -> BTreeSet<&ProviderInstance> {
     let objects = plan.prior_state.resources.iter();
     let found = objects.filter(|(address, object)| {
         address.resource.mode == ResourceMode::Managed
@@ -142,7 +142,7 @@ fn wrong_account(provider: &ProviderInstance, setting: &str) -> Diagnostic {
     ))
 }
 
-fn depends_on_object(plan: &Plan, address: &InstanceAddress) -> bool {
+fn depends_on_object(plan: &PlannedChanges, address: &InstanceAddress) -> bool {
     let dependencies = plan
         .dependencies
         .get(&address.config_resource())

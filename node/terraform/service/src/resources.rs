@@ -5,14 +5,17 @@ use std::collections::BTreeMap;
 use anneal_changes::configuration::{InstanceAction, PlannedInstance};
 use anneal_plan_summary::{MASK, MAX_VALUES_BYTES, history};
 use anneal_proto::v1;
-use anneal_tf_plan::{Action, Plan, ResourceChange};
+use anneal_tf_plan::{Action, PlannedChanges, ResourceChange};
 use anneal_tf_value::{Step, Value, json};
 
 /// Maximum number of new objects whose values a revision keeps. More would rarely fit.
 const MAX_DESCRIBED_CREATIONS: usize = 500;
 
 /// Returns an entry for each of `instances`, and for each resource that has a deposed object.
-pub(crate) fn list(plan: &Plan, instances: &[PlannedInstance]) -> Vec<v1::PreviewResource> {
+pub(crate) fn list(
+    plan: &PlannedChanges,
+    instances: &[PlannedInstance],
+) -> Vec<v1::PreviewResource> {
     let changes = plan.resources.iter();
     let changes = changes.filter(|it| !matches!(it.action, Action::NoOp | Action::Create));
     let changes: BTreeMap<_, _> = (changes.map(|it| (it.address.to_resource_name(), it))).collect();
@@ -49,7 +52,7 @@ pub(crate) fn list(plan: &Plan, instances: &[PlannedInstance]) -> Vec<v1::Previe
 
 /// Returns the plan as its revision keeps it, with the quoted `secrets` masked too.
 pub(crate) fn record(
-    plan: &Plan,
+    plan: &PlannedChanges,
     instances: &[PlannedInstance],
     secrets: &[String],
 ) -> v1::RecordedPlan {

@@ -29,7 +29,7 @@ use anneal_provider_core::provider_log::ProviderLog;
 use anneal_terraform::FileAccess;
 use anneal_tf_modules::Config;
 use anneal_tf_modules::address::{InstanceAddress, ProviderAddress};
-use anneal_tf_plan::{AppliedConfigs, Context, Options, Plan, Providers, State};
+use anneal_tf_plan::{AppliedConfigs, Context, Options, PlannedChanges, Providers, State};
 use anneal_tf_plan_io::files::{LocalHost, Phase};
 use anneal_tf_plan_io::providers::{PluginOptions, PluginPool, Plugins, read_lock_file};
 use anneal_tf_syntax::{Diagnostic, Diagnostics, has_errors};
@@ -448,7 +448,12 @@ impl Run<'_> {
 
     /// Checks that the plan computed for the apply still matches the plan that the user reviewed. A
     /// state file import must also leave all objects unchanged, unless `accept_changes` is set.
-    fn approve(&self, plan: &Plan, record: &Record, reviewed: &Record) -> Result<(), Failure> {
+    fn approve(
+        &self,
+        plan: &PlannedChanges,
+        record: &Record,
+        reviewed: &Record,
+    ) -> Result<(), Failure> {
         record.check(reviewed)?;
         if self.request.terraform_state.is_some() && !self.configuration.accept_changes {
             state_import::check_unchanged(plan)?;
@@ -458,7 +463,7 @@ impl Run<'_> {
 
     /// Returns notes about effects that the plan's list of changes does not show, such as importing
     /// a state file or resuming an unfinished apply.
-    fn notes(&self, plan: &Plan) -> Vec<String> {
+    fn notes(&self, plan: &PlannedChanges) -> Vec<String> {
         let mut notes = Vec::new();
         if self.request.terraform_state.is_some() {
             let changes = plan.resources.iter();
@@ -493,7 +498,7 @@ impl Run<'_> {
 
     fn finish(
         &self,
-        plan: &Plan,
+        plan: &PlannedChanges,
         changes: Option<Changes>,
         record: &Record,
         document: Vec<u8>,

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_definition::sameness::{ObjectDescription, Sameness, compare};
 use anneal_tf_modules::address::InstanceAddress;
-use anneal_tf_plan::{Action, Plan};
+use anneal_tf_plan::{Action, PlannedChanges};
 use anneal_tf_syntax::{Diagnostic, Diagnostics};
 use anneal_tf_value::Value;
 
@@ -30,7 +30,7 @@ impl ObjectDescription for StoredObject<'_> {
 
 /// Turns the deletion of each shared object into a removal from the state, and returns a warning
 /// for each. A replacement or a targeted destroy asks for the deletion, and only gets the warning.
-pub(crate) fn spare(plan: &mut Plan, is_destroy: bool) -> Diagnostics {
+pub(crate) fn spare(plan: &mut PlannedChanges, is_destroy: bool) -> Diagnostics {
     let ends = |action| matches!(action, Action::Delete | Action::Forget);
     let (mut ended, mut deletions) = (BTreeSet::new(), BTreeMap::<_, Vec<usize>>::new());
     for (index, change) in plan
@@ -84,7 +84,7 @@ pub(crate) fn spare(plan: &mut Plan, is_destroy: bool) -> Diagnostics {
 }
 
 /// Returns the id of each object that `plan` deletes or replaces.
-pub(crate) fn deleted_ids(plan: &Plan) -> Vec<&str> {
+pub(crate) fn deleted_ids(plan: &PlannedChanges) -> Vec<&str> {
     let changes = plan.resources.iter();
     let deleted =
         changes.filter(|change| change.action == Action::Delete || change.action.is_replace());

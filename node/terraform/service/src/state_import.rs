@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anneal_proto::v1;
 use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ResourceMode};
-use anneal_tf_plan::{Action, ActionReason, Context, Plan, ResourceChange, State};
+use anneal_tf_plan::{Action, ActionReason, Context, PlannedChanges, ResourceChange, State};
 use anneal_tf_syntax::{Diagnostic, Diagnostics};
 
 use crate::state_file;
@@ -46,7 +46,7 @@ pub(crate) fn read(
 
 /// Checks that the plan imports every object in the Terraform state file. Fails if an object is
 /// missing from the configuration, or depends on values that are not known yet.
-pub(crate) fn check_complete(plan: &Plan) -> Result<(), Diagnostics> {
+pub(crate) fn check_complete(plan: &PlannedChanges) -> Result<(), Diagnostics> {
     let deleted = plan
         .resources
         .iter()
@@ -73,7 +73,7 @@ pub(crate) fn check_complete(plan: &Plan) -> Result<(), Diagnostics> {
 /// object's dependents. `has_state` selects the objects that are imported from a state file, and
 /// `has_permits` is set if the cluster can permit a replacement before the import.
 pub(crate) fn check_replacements(
-    plan: &Plan,
+    plan: &PlannedChanges,
     has_state: impl Fn(&ResourceChange) -> bool,
     has_permits: bool,
 ) -> Result<(), Diagnostic> {
@@ -130,7 +130,7 @@ pub(crate) fn check_replacements(
 
 /// Returns whether `change` copies a string that the update of a dependency changes. That update
 /// precedes the import, after which the provider may no longer find the object.
-fn follows_rename(plan: &Plan, change: &ResourceChange) -> bool {
+fn follows_rename(plan: &PlannedChanges, change: &ResourceChange) -> bool {
     let Some(dependencies) = plan.dependencies.get(&change.address.config_resource()) else {
         return false;
     };
@@ -154,7 +154,7 @@ fn changed_strings(change: &ResourceChange) -> impl Iterator<Item = (&str, &str)
 }
 
 /// Refuses a plan that would create, update or replace an object.
-pub(crate) fn check_unchanged(plan: &Plan) -> Result<(), Diagnostic> {
+pub(crate) fn check_unchanged(plan: &PlannedChanges) -> Result<(), Diagnostic> {
     let mut written = plan.resources.iter().filter(|change| writes(change));
     let Some(first) = written.next() else {
         return Ok(());

@@ -16,8 +16,8 @@ use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, ProviderConfigAddress, ResourceMode,
 };
 use anneal_tf_plan::{
-    Action, Context, Plan, ProviderInstance, Providers, ResourceIdentity, State, StateObject,
-    resource_schema,
+    Action, Context, PlannedChanges, ProviderInstance, Providers, ResourceIdentity, State,
+    StateObject, resource_schema,
 };
 use anneal_tf_plan_io::providers::StoredPluginBuilds;
 use anneal_tf_syntax::Diagnostic;
@@ -233,7 +233,7 @@ impl<'a> Stored<'a> {
     }
 
     /// Returns the hidden parameters with which the engine will delete the objects of `plan`.
-    pub(crate) fn deleting_providers(&self, plan: &Plan) -> ParameterValues {
+    pub(crate) fn deleting_providers(&self, plan: &PlannedChanges) -> ParameterValues {
         let changes = plan.resources.iter();
         let deleted = changes.filter(|change| change.action == Action::Delete);
         let configs =

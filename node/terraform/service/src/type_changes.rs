@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use anneal_definition::sameness::canonical_type;
 use anneal_tf_modules::address::InstanceAddress;
-use anneal_tf_plan::{Action, Plan};
+use anneal_tf_plan::{Action, PlannedChanges};
 use anneal_tf_syntax::{Diagnostic, Diagnostics};
 use anneal_tf_value::Value;
 
 /// Returns a warning for each new block that shares a string argument with a removed resource of a
 /// related type, as when `aws_s3_object` succeeds `aws_s3_bucket_object`.
-pub(crate) fn warn(plan: &Plan) -> Diagnostics {
+pub(crate) fn warn(plan: &PlannedChanges) -> Diagnostics {
     let with_action = |action: Action| {
         plan.resources
             .iter()

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use anneal_terraform::PortableState;
-use anneal_tf_plan::{Action, Plan, ResourceChange, State, StateObject};
+use anneal_tf_plan::{Action, PlannedChanges, ResourceChange, State, StateObject};
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::json;
 
@@ -15,7 +15,7 @@ use crate::stored::{Stored, decode_object, managed_address};
 /// objects, so it could duplicate one, or delete what a protected object depends on. Otherwise,
 /// returns a warning if there is such an import.
 pub(crate) fn check_continued(
-    plan: &Plan,
+    plan: &PlannedChanges,
     stored: &Stored<'_>,
 ) -> Result<Option<Diagnostic>, Diagnostic> {
     let names = stored.stack.importing.keys();
@@ -47,7 +47,11 @@ pub(crate) fn check_continued(
 ///
 /// The first plan is needed to tell these objects from those that the configuration no longer
 /// declares, or for which an `import` block now names another object.
-pub(crate) fn add(state: &mut State, plan: &Plan, stored: &Stored<'_>) -> Result<bool, Diagnostic> {
+pub(crate) fn add(
+    state: &mut State,
+    plan: &PlannedChanges,
+    stored: &Stored<'_>,
+) -> Result<bool, Diagnostic> {
     if stored.stack.importing.is_empty() {
         return Ok(false);
     }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anneal_provider_core::{
-    Applied, ApplyRequest, CallContext, Failure, Limits, LookUpRequest, Observed, Plan,
-    PlanRequest, Provider, ReadRequest, Registry, TypeSchema,
+    Applied, ApplyRequest, CallContext, Failure, Limits, LookUpRequest, Observed, PlanRequest,
+    PlanResponse, Provider, ReadRequest, Registry, TypeSchema,
 };
 use async_trait::async_trait;
 
@@ -22,7 +22,7 @@ impl Provider for Declared {
         &self.0
     }
 
-    async fn plan(&self, _: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, _: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         unreachable!("the simulated world handles provider calls")
     }
 

@@ -11,7 +11,7 @@ use anneal_node::{Config, Member};
 use anneal_proto::v1;
 use anneal_provider::{
     Applied, ApplyRequest, AttributeSchema, CallContext, Failure, ImportRequest, Kind,
-    LookUpRequest, ObjectState, Observed, Plan, PlanRequest, PlannedAction, PropertySchema,
+    LookUpRequest, ObjectState, Observed, PlanRequest, PlanResponse, PlannedAction, PropertySchema,
     Provider, ReadRequest, Registry, TypeSchema, Values,
 };
 use anneal_statemachine::command::Change;
@@ -217,8 +217,8 @@ impl Provider for FakeCloudProvider {
         original["street"] == now["street"]
     }
 
-    async fn plan(&self, _: PlanRequest<'_>) -> Result<Plan, Failure> {
-        Ok(Plan {
+    async fn plan(&self, _: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
+        Ok(PlanResponse {
             action: PlannedAction::Create,
             attributes: Values::new(),
         })

@@ -6,7 +6,7 @@ use std::{fs, path::PathBuf};
 use anneal_client::{Ended, PlanOptions, StackName, Submission, v1};
 use serde_json::{Value, json};
 
-use super::{Fixture, Plan, STACK, cloud::IMPOSSIBLE, object, submission};
+use super::{Fixture, PreviewedChange, STACK, cloud::IMPOSSIBLE, object, submission};
 
 fn with_rollback(resources: &Value) -> Submission {
     let mut submission = submission(resources);
@@ -34,7 +34,7 @@ impl Fixture {
     }
 
     /// Plans and applies a failing change, and checks that the stack halts without a rollback.
-    async fn assert_halts(&self, submission: Submission) -> Plan {
+    async fn assert_halts(&self, submission: Submission) -> PreviewedChange {
         let plan = self.try_plan(submission, PlanOptions::default());
         let plan = plan.await.unwrap();
         assert_eq!(plan.warnings("rollback_disabled").len(), 1, "{plan:#?}");

@@ -9,8 +9,8 @@ use std::{
 
 use anneal_provider::{
     Applied, ApplyRequest, AttributeSchema, CallContext, Failure, Kind, LookUpRequest, ObjectState,
-    Observed, OnChange, Plan, PlanRequest, PlannedAction, Prior, PropertyDifference, PropertyPath,
-    PropertySchema, Provider, ReadRequest, TypeSchema, Values,
+    Observed, OnChange, PlanRequest, PlanResponse, PlannedAction, Prior, PropertyDifference,
+    PropertyPath, PropertySchema, Provider, ReadRequest, TypeSchema, Values,
 };
 use async_trait::async_trait;
 use serde_json::{Value, json};
@@ -133,15 +133,15 @@ impl Provider for Cloud {
 
     /// Plans a change to an object. As with real providers, a property whose new value is still
     /// unknown does not force a replacement.
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let Some(prior) = request.prior else {
-            return Ok(Plan::create());
+            return Ok(PlanResponse::create());
         };
         let mut changed = differing(&applied(prior), request.properties);
         changed.retain(|name| request.unknown.iter().all(|it| it.top() != Some(name)));
         let because = forcing(&changed, request.properties);
         let changed = changed.into_iter().map(PropertyPath::property).collect();
-        Ok(Plan {
+        Ok(PlanResponse {
             action: if because.is_empty() {
                 PlannedAction::Update { changed }
             } else {

@@ -41,14 +41,14 @@ struct Fixture {
 
 /// A previewed change, with the request that applies it.
 #[derive(Debug)]
-struct Plan {
+struct PreviewedChange {
     summary: v1::PreviewSummary,
     resources: BTreeMap<String, v1::PreviewResource>,
     submission: Submission,
     options: PlanOptions,
 }
 
-impl Plan {
+impl PreviewedChange {
     /// Returns the messages of the warnings with the given code.
     fn warnings(&self, code: &str) -> Vec<&str> {
         let matching = self.summary.warnings.iter().filter(|it| it.code == code);
@@ -111,13 +111,17 @@ impl Fixture {
         self.cloud.take_effects();
     }
 
-    async fn try_plan(&self, submission: Submission, options: PlanOptions) -> Result<Plan, Error> {
+    async fn try_plan(
+        &self,
+        submission: Submission,
+        options: PlanOptions,
+    ) -> Result<PreviewedChange, Error> {
         let mut preview = self.server.client.plan(&submission, &options).await?;
         let mut resources = BTreeMap::new();
         while let Some(resource) = preview.next().await? {
             resources.insert(resource.name.clone(), resource);
         }
-        Ok(Plan {
+        Ok(PreviewedChange {
             summary: preview.summary,
             resources,
             submission,
@@ -125,17 +129,17 @@ impl Fixture {
         })
     }
 
-    async fn plan(&self, resources: &Value) -> Plan {
+    async fn plan(&self, resources: &Value) -> PreviewedChange {
         let plan = self.try_plan(submission(resources), PlanOptions::default());
         plan.await.unwrap()
     }
 
-    async fn plan_refreshed(&self, resources: &Value) -> Plan {
+    async fn plan_refreshed(&self, resources: &Value) -> PreviewedChange {
         let options = options(|it| it.refresh = true);
         self.try_plan(submission(resources), options).await.unwrap()
     }
 
-    async fn submit(&self, plan: &Plan) -> Result<v1::SubmitReply, Error> {
+    async fn submit(&self, plan: &PreviewedChange) -> Result<v1::SubmitReply, Error> {
         let submission = Submission {
             plan_id: Some(plan.summary.plan_id.clone()),
             request_id: id(),
@@ -146,7 +150,7 @@ impl Fixture {
 
     /// Applies the plan and asserts that the stack converges with no action waiting for approval.
     /// Returns the changes made in the fake cloud, such as `create web`.
-    async fn apply(&self, plan: &Plan) -> Vec<String> {
+    async fn apply(&self, plan: &PreviewedChange) -> Vec<String> {
         let reply = self.submit(plan).await.unwrap();
         let name = &plan.submission.stack.name;
         match self.server.wait_for_outcome(name, &reply).await {

@@ -5,7 +5,7 @@ use anneal_client::{PlanOptions, StackName, Submission};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
 use serde_json::{Value, json};
 
-use super::{Fixture, Plan, capacity_of, group, id_of, object, submission};
+use super::{Fixture, PreviewedChange, capacity_of, group, id_of, object, submission};
 
 const CASES: u64 = 40;
 const RESOURCES: usize = 6;
@@ -60,7 +60,7 @@ fn add_drift(fixture: &Fixture, rng: &mut StdRng) {
     }
 }
 
-fn is_planned(plan: &Plan, effect: &str) -> bool {
+fn is_planned(plan: &PreviewedChange, effect: &str) -> bool {
     let (action, name) = effect.split_once(' ').expect("an action and a resource");
     let Some(planned) = plan.resources.get(name) else {
         let mut unknown = plan.summary.unknown_groups.iter();

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use anneal_client::{PlanOptions, Submission};
 use serde_json::{Value, json};
 
-use super::{Fixture, Plan, STACK, document, group, id_of, rejection};
+use super::{Fixture, PreviewedChange, STACK, document, group, id_of, rejection};
 use crate::service::up;
 
 fn resource(type_name: &str, properties: Value) -> Value {
@@ -31,7 +31,7 @@ fn with_moved(resources: &Value, moved: Value) -> Submission {
 }
 
 /// Returns the renames in `plan`, each as `OLD -> NEW`.
-fn renames(plan: &Plan) -> Vec<String> {
+fn renames(plan: &PreviewedChange) -> Vec<String> {
     let renames = plan.resources.values().filter_map(|resource| {
         let rest = resource.because.strip_prefix("renamed from ")?;
         Some(format!("{} -> {}", rest.split(';').next()?, resource.name))

@@ -4,7 +4,7 @@ use anneal_client::Ended;
 use anneal_test_support::eventually_async;
 use serde_json::{Value, json};
 
-use super::{Fixture, Plan, STACK, id_of, object, submission};
+use super::{Fixture, PreviewedChange, STACK, id_of, object, submission};
 
 impl Fixture {
     /// Submits `resources`, and returns once a provider call for `stalled` is blocked.
@@ -16,7 +16,7 @@ impl Fixture {
     }
 
     /// Applies `plan` while the call is blocked, and returns the changes made in the fake cloud.
-    async fn overtake(&self, plan: &Plan) -> Vec<String> {
+    async fn overtake(&self, plan: &PreviewedChange) -> Vec<String> {
         let reply = self.submit(plan).await.unwrap();
         self.cloud.state().stalled = None;
         let ended = self.server.wait_for_outcome(STACK, &reply).await;

@@ -33,8 +33,8 @@ use anneal_provider_core::path::PropertyPath;
 use anneal_provider_core::provider::Provider;
 use anneal_provider_core::read_values::{from_private, mode, text, to_private};
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest,
-    Prior, ReadRequest, Values,
+    Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, PlanRequest,
+    PlanResponse, Prior, ReadRequest, Values,
 };
 use anneal_provider_core::sandbox::Sandbox;
 use anneal_provider_core::schema::{
@@ -134,9 +134,9 @@ impl<T: FsObject> Provider for NamedProvider<T> {
         &self.schemas
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let Some(prior) = request.prior else {
-            return Ok(Plan::create());
+            return Ok(PlanResponse::create());
         };
         let mut comparison = Comparison::new(&request);
         if let Some(previous) = from_private::<T>(prior.private) {

@@ -13,7 +13,7 @@ use anneal_provider_core::compare::PropertyDigests;
 use anneal_provider_core::failure::Failure;
 use anneal_provider_core::read_values::{from_private, to_private};
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, Prior, Values,
+    Applied, ApplyRequest, ImportRequest, ObjectState, PlanRequest, PlanResponse, Prior, Values,
 };
 use anneal_provider_core::schema::{Kind, OnChange, PropertySchema, TypeSchema};
 
@@ -62,7 +62,7 @@ impl InternalProvider for AccessPolicyProvider {
         &self.schemas
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         Ok(plan_by_digests(
             &request,
             &self.schemas[0],

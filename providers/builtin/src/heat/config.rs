@@ -15,7 +15,7 @@ use anneal_provider_core::failure::Failure;
 use anneal_provider_core::mime::{Part, message, raw_parts};
 use anneal_provider_core::read_values::{from_private, given, optional_text, to_private};
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, ObjectState, Plan, PlanRequest, Prior, Values,
+    Applied, ApplyRequest, ObjectState, PlanRequest, PlanResponse, Prior, Values,
 };
 use anneal_provider_core::schema::{
     AttributeSchema, Kind, Nested, OnChange, PropertySchema, Reference, TypeSchema,
@@ -301,9 +301,9 @@ impl InternalProvider for ConfigProvider {
         &self.schemas
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let mut plan = match request.prior {
-            None => Plan::create(),
+            None => PlanResponse::create(),
             Some(prior) => {
                 let mut comparison = Comparison::new(&request);
                 let schema = self

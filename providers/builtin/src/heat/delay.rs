@@ -13,7 +13,8 @@ use anneal_provider_core::failure::Failure;
 use anneal_provider_core::path::PropertyPath;
 use anneal_provider_core::read_values::{from_private, given, number, to_private};
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, ObjectState, Plan, PlanRequest, Prior, Values,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, ObjectState, PlanRequest, PlanResponse,
+    Prior, Values,
 };
 use anneal_provider_core::schema::{Kind, Nested, OnChange, PropertySchema, TypeSchema};
 use anneal_provider_core::wait::wait_seconds;
@@ -161,7 +162,7 @@ impl InternalProvider for DelayProvider {
         diagnostics
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         Ok(plan_by_digests(
             &request,
             &self.schemas[0],

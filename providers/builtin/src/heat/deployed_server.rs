@@ -15,7 +15,7 @@ use anneal_provider_core::failure::Failure;
 use anneal_provider_core::name::physical_name;
 use anneal_provider_core::read_values::{digest, from_private, optional_text, to_private};
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, Prior, Values,
+    Applied, ApplyRequest, ImportRequest, ObjectState, PlanRequest, PlanResponse, Prior, Values,
 };
 use anneal_provider_core::schema::{
     AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema,
@@ -139,7 +139,7 @@ impl InternalProvider for DeployedServerProvider {
         &self.schemas
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         Ok(plan_by_digests(
             &request,
             &self.schemas[0],

@@ -28,8 +28,8 @@ use anneal_provider_core::failure::Failure;
 use anneal_provider_core::path::PropertyPath;
 use anneal_provider_core::read_values::from_private;
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, ContinueDeleteRequest, Diagnostic, ImportRequest, ObjectState, Plan,
-    PlanRequest, Prior, Signal, Values,
+    Applied, ApplyRequest, ContinueDeleteRequest, Diagnostic, ImportRequest, ObjectState,
+    PlanRequest, PlanResponse, Prior, Signal, Values,
 };
 use anneal_provider_core::schema::{OnChange, SUSPENDED, TypeSchema};
 
@@ -177,9 +177,9 @@ impl InternalProvider for DeploymentProvider {
         diagnostics
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let Some(prior) = request.prior else {
-            return Ok(Plan::create());
+            return Ok(PlanResponse::create());
         };
         let schema = self.schema(request.type_name);
         let properties = declared(request.properties);

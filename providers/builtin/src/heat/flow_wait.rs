@@ -20,7 +20,8 @@ use anneal_provider_core::read_values::{
     boolean, from_private, number, optional_seconds, optional_text, to_private,
 };
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, Diagnostic, ObjectState, Plan, PlanRequest, ReceivedSignals, Values,
+    Applied, ApplyRequest, Diagnostic, ObjectState, PlanRequest, PlanResponse, ReceivedSignals,
+    Values,
 };
 use anneal_provider_core::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
 
@@ -224,7 +225,7 @@ impl InternalProvider for WaitProvider {
         diagnostics
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let digests = |state: WaitState| state.digests;
         Ok(plan_by_digests(
             &request,

@@ -12,7 +12,9 @@ use anneal_provider_core::call::CallContext;
 use anneal_provider_core::compare::PropertyDigests;
 use anneal_provider_core::failure::Failure;
 use anneal_provider_core::read_values::{from_private, to_private};
-use anneal_provider_core::request::{Applied, ApplyRequest, ObjectState, Plan, PlanRequest};
+use anneal_provider_core::request::{
+    Applied, ApplyRequest, ObjectState, PlanRequest, PlanResponse,
+};
 use anneal_provider_core::schema::{Kind, OnChange, PropertySchema, TypeSchema};
 
 /// The provider of `AWS::AutoScaling::LaunchConfiguration`.
@@ -51,7 +53,7 @@ impl InternalProvider for LaunchConfigProvider {
         &self.schemas
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         Ok(plan_by_digests(
             &request,
             &self.schemas[0],

@@ -20,8 +20,8 @@ use anneal_provider_core::read_values::{
     from_private, optional_seconds, optional_text, to_private,
 };
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, Prior, ReceivedSignals,
-    Values,
+    Applied, ApplyRequest, ImportRequest, ObjectState, PlanRequest, PlanResponse, Prior,
+    ReceivedSignals, Values,
 };
 use anneal_provider_core::schema::{Kind, OnChange, PropertySchema, TypeSchema};
 use anneal_provider_core::wait::wait_seconds;
@@ -154,7 +154,7 @@ impl InternalProvider for NestedProvider {
         &self.schemas
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let mut plan = plan_by_digests(
             &request,
             &self.schemas[0],

@@ -9,7 +9,7 @@ use anneal_provider_core::call::CallContext;
 use anneal_provider_core::failure::Failure;
 use anneal_provider_core::path::PropertyPath;
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, ObjectState, Plan, PlanRequest,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, ObjectState, PlanRequest, PlanResponse,
     PlannedAction, Values,
 };
 use anneal_provider_core::schema::TypeSchema;
@@ -73,14 +73,14 @@ impl InternalProvider for NoneProvider {
         Vec::new()
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         // `OS::Heat::None` ignores its properties, so an existing instance never needs an update.
         let action = if request.prior.is_some() {
             PlannedAction::Nothing
         } else {
             PlannedAction::Create
         };
-        Ok(Plan {
+        Ok(PlanResponse {
             action,
             attributes: Values::new(),
         })

@@ -16,7 +16,7 @@ use anneal_provider_core::read_values::{
     from_private, given, number, optional_text, text, to_private,
 };
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, ObjectState, Plan, PlanRequest,
+    Applied, ApplyRequest, Diagnostic, ImportRequest, ObjectState, PlanRequest, PlanResponse,
     PlannedAction, Prior, Values,
 };
 use anneal_provider_core::schema::{
@@ -293,7 +293,7 @@ impl InternalProvider for RandomStringProvider {
         diagnostics
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let mut plan = plan_by_digests(
             &request,
             &self.schemas[0],

@@ -12,7 +12,7 @@ use anneal_provider_core::compare::PropertyDigests;
 use anneal_provider_core::failure::Failure;
 use anneal_provider_core::read_values::{from_private, to_private};
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, ObjectState, Plan, PlanRequest, Values,
+    Applied, ApplyRequest, ObjectState, PlanRequest, PlanResponse, Values,
 };
 use anneal_provider_core::schema::{
     AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema,
@@ -145,7 +145,7 @@ impl InternalProvider for ScalingPolicyProvider {
         &self.schemas
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let schema = &self.schemas[usize::from(request.type_name == AWS.type_name)];
         Ok(plan_by_digests(
             &request,

@@ -14,7 +14,7 @@ use anneal_provider_core::read_values::{
     boolean, from_private, given, number, optional_text, to_private,
 };
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, Prior, Values,
+    Applied, ApplyRequest, ImportRequest, ObjectState, PlanRequest, PlanResponse, Prior, Values,
 };
 use anneal_provider_core::schema::{
     AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema,
@@ -241,9 +241,9 @@ impl InternalProvider for TestResourceProvider {
         &self.schemas
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let Some(prior) = request.prior else {
-            return Ok(Plan::create());
+            return Ok(PlanResponse::create());
         };
         let mut comparison = Comparison::new(&request);
         if let Some(state) = from_private::<TestResourceState>(prior.private) {

@@ -13,7 +13,7 @@ use anneal_provider_core::failure::Failure;
 use anneal_provider_core::path::PropertyPath;
 use anneal_provider_core::read_values::{optional_text, to_private};
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, Diagnostic, ObjectState, Plan, PlanRequest, Values,
+    Applied, ApplyRequest, Diagnostic, ObjectState, PlanRequest, PlanResponse, Values,
 };
 use anneal_provider_core::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema};
 use anneal_provider_core::value::as_number;
@@ -147,7 +147,7 @@ impl InternalProvider for ValueProvider {
         diagnostics
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let mut plan = plan_by_digests(&request, &self.schemas[0], OnChange::InPlace, identity);
         if request.unknown.is_empty() {
             plan.attributes = single_attribute(

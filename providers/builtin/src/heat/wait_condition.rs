@@ -15,8 +15,8 @@ use anneal_provider_core::compare::{Comparison, PropertyDigests};
 use anneal_provider_core::failure::Failure;
 use anneal_provider_core::read_values::{from_private, number, optional_seconds, to_private};
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, ImportRequest, ObjectState, Plan, PlanRequest, ReceivedSignals, Signal,
-    Values,
+    Applied, ApplyRequest, ImportRequest, ObjectState, PlanRequest, PlanResponse, ReceivedSignals,
+    Signal, Values,
 };
 use anneal_provider_core::schema::{
     AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema,
@@ -215,9 +215,9 @@ impl InternalProvider for WaitConditionProvider {
         &self.schemas
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let Some(prior) = request.prior else {
-            return Ok(Plan::create());
+            return Ok(PlanResponse::create());
         };
         let (_, schema) = self.type_info(request.type_name);
         let mut comparison = Comparison::new(&request);

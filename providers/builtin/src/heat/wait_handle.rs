@@ -13,7 +13,8 @@ use anneal_provider_core::failure::Failure;
 use anneal_provider_core::path::PropertyPath;
 use anneal_provider_core::read_values::{from_private, optional_text, to_private};
 use anneal_provider_core::request::{
-    Applied, ApplyRequest, Diagnostic, ObjectState, Plan, PlanRequest, PlannedAction, Prior, Values,
+    Applied, ApplyRequest, Diagnostic, ObjectState, PlanRequest, PlanResponse, PlannedAction,
+    Prior, Values,
 };
 use anneal_provider_core::schema::{
     AttributeSchema, Kind, OnChange, PropertySchema, Reference, TypeSchema,
@@ -194,7 +195,7 @@ impl InternalProvider for WaitHandleProvider {
         }]
     }
 
-    fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let schema = self.schema(request.type_name);
         let mut plan = plan_by_digests(
             &request,

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use anneal_provider_core::{
     AcceptRequest, Accepted, ActionKind, Applied, ApplyRequest, CallContext, Diagnostic, Failure,
-    ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest, PropertyPath, Provider,
-    ReadRequest, TypeSchema, Values,
+    ImportRequest, LookUpRequest, ObjectState, Observed, PlanRequest, PlanResponse, PropertyPath,
+    Provider, ReadRequest, TypeSchema, Values,
 };
 use async_trait::async_trait;
 
@@ -123,13 +123,13 @@ impl Provider for BuiltinProvider {
         problems.unwrap_or_default()
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let action = match BuiltinType::named(request.type_name)? {
             BuiltinType::Condition => condition::plan(request),
             BuiltinType::Data => data::plan(request)?,
         };
         let attributes = Values::new();
-        Ok(Plan { action, attributes })
+        Ok(PlanResponse { action, attributes })
     }
 
     async fn apply(

@@ -10,8 +10,8 @@
 use std::sync::Arc;
 
 use anneal_provider_core::{
-    Applied, ApplyRequest, Failure, Found, ObjectState, Observed, Plan, PlanRequest, PlannedAction,
-    Prior, PropertyPath, ReadRequest, Values, hosted_id,
+    Applied, ApplyRequest, Failure, Found, ObjectState, Observed, PlanRequest, PlanResponse,
+    PlannedAction, Prior, PropertyPath, ReadRequest, Values, hosted_id,
 };
 use serde_json::Value as Json;
 
@@ -38,7 +38,7 @@ pub(crate) struct DataSource<'a> {
 }
 
 impl DataSource<'_> {
-    pub(crate) fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    pub(crate) fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let action = match request.prior {
             None => PlannedAction::Create,
             Some(prior) if prior.properties == Some(request.properties) => PlannedAction::Nothing,
@@ -46,7 +46,7 @@ impl DataSource<'_> {
                 changed: changed(prior.properties, request.properties),
             },
         };
-        Ok(Plan {
+        Ok(PlanResponse {
             action,
             attributes: Values::new(),
         })

@@ -11,7 +11,7 @@ use std::sync::atomic::AtomicBool;
 
 use anneal_provider_core::{
     AcceptRequest, Accepted, ActionKind, Applied, ApplyRequest, CallContext, Failure,
-    ImportRequest, LookUpRequest, ObjectState, Observed, Plan, PlanRequest, PlannedAction,
+    ImportRequest, LookUpRequest, ObjectState, Observed, PlanRequest, PlanResponse, PlannedAction,
     Provider, ReadRequest, TypeSchema, Values, When, own_id, shown_id,
 };
 use async_trait::async_trait;
@@ -331,7 +331,7 @@ impl Provider for PluginProvider {
         &self.schemas
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         let place = CallEnvironment::for_preview();
         // `require_stored` decodes an object's stored state from its private data. A data source
         // has no private data, so decoding would fail. Plan data sources without a prior state.
@@ -360,7 +360,7 @@ impl Provider for PluginProvider {
         if let (PlannedAction::Replace { .. }, Some(object)) = (&action, &object) {
             resource.check_replaceable(object, &planned.config)?;
         }
-        Ok(Plan {
+        Ok(PlanResponse {
             action,
             attributes: resource.known_attributes(&planned),
         })

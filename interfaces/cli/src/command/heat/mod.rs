@@ -8,7 +8,7 @@ mod report;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anneal_heat_migration::{Error, Migration, Plan, Progress};
+use anneal_heat_migration::{Error, Migration, MigrationPlan, Progress};
 use clap::{Args, Subcommand};
 
 use self::projects::{Project, Target};
@@ -201,7 +201,7 @@ impl Heat {
         conclude(ctx, &reports)
     }
 
-    async fn plan(&self, migration: &mut Migration<'_>) -> Outcome<Vec<Plan>> {
+    async fn plan(&self, migration: &mut Migration<'_>) -> Outcome<Vec<MigrationPlan>> {
         let import = match self {
             Self::Export(export) => {
                 return Ok(vec![
@@ -235,7 +235,7 @@ impl Heat {
     }
 }
 
-fn is_ready(plan: &Plan) -> bool {
+fn is_ready(plan: &MigrationPlan) -> bool {
     plan.blockers.is_empty() && plan.progress != Progress::Finished
 }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anneal_client::Client;
-use anneal_heat_migration::{Cloud, Migration, Plan, stacks_by_project};
+use anneal_heat_migration::{Cloud, Migration, MigrationPlan, stacks_by_project};
 use anneal_openstack::Orchestration;
 use async_trait::async_trait;
 use serde_json::Value;
@@ -70,7 +70,7 @@ pub(super) struct Target {
 }
 
 /// The stacks of a project that cannot be moved with the user's credentials.
-type Skipped = (String, Vec<Plan>);
+type Skipped = (String, Vec<MigrationPlan>);
 
 impl Target {
     /// Pairs `project` with the selected namespace.
@@ -125,7 +125,7 @@ impl Target {
                     if names.is_empty() {
                         names.push("*".to_owned());
                     }
-                    let blocked = |name: &String| Plan::blocked(name, reason.clone());
+                    let blocked = |name: &String| MigrationPlan::blocked(name, reason.clone());
                     skipped.push((id, names.iter().map(blocked).collect()));
                 }
             }

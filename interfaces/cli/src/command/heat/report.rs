@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anneal_heat_migration::{Error, Plan, Progress};
+use anneal_heat_migration::{Error, MigrationPlan, Progress};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -40,7 +40,7 @@ pub(super) struct Report {
 }
 
 impl Report {
-    pub(super) fn of((project, namespace): (&str, &str), plan: &Plan) -> Self {
+    pub(super) fn of((project, namespace): (&str, &str), plan: &MigrationPlan) -> Self {
         let resources = plan.resources.iter().map(|resource| {
             json!({
                 "name": resource.name,
@@ -105,7 +105,11 @@ impl Report {
 
 /// Formats the plans for migrating stacks to `target` (Anneal or Heat). Lists only the resources
 /// that need the operator's attention.
-pub(super) fn describe((project, namespace): (&str, &str), plans: &[Plan], target: &str) -> String {
+pub(super) fn describe(
+    (project, namespace): (&str, &str),
+    plans: &[MigrationPlan],
+    target: &str,
+) -> String {
     let project = text::one_line(project);
     if plans.is_empty() {
         return format!("Heat has no stacks in project {project}.\n");

@@ -210,7 +210,7 @@ impl PlanRequest {
         let mut out = Out::new();
         match ctx.format() {
             OutputFormat::Json => {
-                let json = plan_json::Plan::new(&plan.stack, plan.summary, plan.resources);
+                let json = plan_json::PlanJson::new(&plan.stack, plan.summary, plan.resources);
                 out.json(&json)?;
             }
             OutputFormat::Table => {

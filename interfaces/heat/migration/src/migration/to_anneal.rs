@@ -11,7 +11,7 @@ use crate::backup::{Backup, Direction};
 use crate::checks::{self, NESTED_TYPE};
 use crate::error::Error;
 use crate::heat::HeatStack;
-use crate::plan::{Plan, Progress};
+use crate::plan::{MigrationPlan, Progress};
 use crate::software;
 
 impl Migration<'_> {
@@ -21,7 +21,7 @@ impl Migration<'_> {
     /// # Errors
     ///
     /// Returns an error if the stack does not exist, or a request fails.
-    pub async fn plan_import(&self, name: &str) -> Result<Plan, Error> {
+    pub async fn plan_import(&self, name: &str) -> Result<MigrationPlan, Error> {
         if let Some(backup) = self.unfinished(name, true)? {
             let id = backup.state.heat_id.as_deref().unwrap_or_default();
             // An interrupted migration left a backup. If Heat has already begun to abandon the
@@ -29,16 +29,16 @@ impl Migration<'_> {
             // outdated, so start over.
             let stack = self.heat.show(name, id).await?;
             if stack.is_none_or(|stack| stack.is_leaving()) {
-                return Ok(Plan::interrupted(name, backup));
+                return Ok(MigrationPlan::interrupted(name, backup));
             }
         }
         match (self.heat.find(name).await?, self.anneal_stack(name).await?) {
             (Some(stack), None) => self.rehearse_import(&stack).await,
             (Some(_), Some(_)) => {
                 let reason = "Anneal already has a stack with this name; use another --namespace";
-                Ok(Plan::blocked(name, reason.to_owned()))
+                Ok(MigrationPlan::blocked(name, reason.to_owned()))
             }
-            (None, Some(_)) => Ok(Plan::new(name, Progress::Finished)),
+            (None, Some(_)) => Ok(MigrationPlan::new(name, Progress::Finished)),
             (None, None) => Err(Error::refused(
                 format!(
                     "Heat has no stack named {name} in project {}",
@@ -56,14 +56,16 @@ impl Migration<'_> {
     /// # Errors
     ///
     /// Returns an error if the stacks cannot be listed.
-    pub async fn plan_project_import(&self) -> Result<Vec<Plan>, Error> {
+    pub async fn plan_project_import(&self) -> Result<Vec<MigrationPlan>, Error> {
         let stacks = self.heat.stacks("").await?;
         let mut names: BTreeSet<String> = self.backups.names()?.into_iter().collect();
         names.extend(stacks.iter().map(|stack| stack.stack_name.clone()));
         let mut plans = Vec::new();
         for name in names {
             let plan = self.plan_import(&name).await;
-            plans.push(plan.unwrap_or_else(|error| Plan::blocked(&name, error.to_string())));
+            plans.push(
+                plan.unwrap_or_else(|error| MigrationPlan::blocked(&name, error.to_string())),
+            );
         }
         let backups = plans.iter().filter_map(|plan| plan.backup.as_ref());
         let remote: Vec<String> = backups
@@ -79,7 +81,7 @@ impl Migration<'_> {
         Ok(plans)
     }
 
-    async fn rehearse_import(&self, stack: &HeatStack) -> Result<Plan, Error> {
+    async fn rehearse_import(&self, stack: &HeatStack) -> Result<MigrationPlan, Error> {
         let (name, id) = (&stack.stack_name, &stack.id);
         let mut backup = Backup {
             export: self.heat.export(name, id).await?,
@@ -87,7 +89,7 @@ impl Migration<'_> {
         };
         backup.state.heat_id = Some(id.clone());
         backup.state.environments.clone_from(&self.environments);
-        let mut plan = Plan::new(name, Progress::NotStarted);
+        let mut plan = MigrationPlan::new(name, Progress::NotStarted);
         plan.blockers = checks::abandon_blockers(&backup.export);
         plan.blockers.extend(self.snapshot_blocker(name, id).await?);
         if checks::keeps_template(backup.export["action"].as_str().unwrap_or_default()) {
@@ -121,7 +123,7 @@ impl Migration<'_> {
 
     /// Asks Anneal to preview adopting the stack export in `backup`, and records the planned
     /// resources and any blockers in `plan`.
-    async fn preview(&self, backup: &Backup, plan: &mut Plan) -> Result<(), Error> {
+    async fn preview(&self, backup: &Backup, plan: &mut MigrationPlan) -> Result<(), Error> {
         let (submission, options) = self.submission(&plan.name, backup);
         let mut preview = match self.client.preview_with(&submission, &options).await {
             Ok(preview) => preview,
@@ -323,7 +325,7 @@ impl Migration<'_> {
             backup.state.environments.clone_from(&self.environments);
         }
         software::add_outputs(&self.heat, &mut backup.export).await?;
-        let mut plan = Plan::new(name, Progress::Interrupted);
+        let mut plan = MigrationPlan::new(name, Progress::Interrupted);
         self.preview(backup, &mut plan).await?;
         if plan.blockers.is_empty() {
             Ok(())

@@ -10,7 +10,7 @@ use crate::checks::{self, NESTED_TYPE};
 use crate::error::Error;
 use crate::export::{add_external_ids, decoded_data, entries, objects_mut, physical_id, type_name};
 use crate::heat::HeatStack;
-use crate::plan::{Plan, Progress};
+use crate::plan::{MigrationPlan, Progress};
 use crate::software::{self, created_id};
 
 const INTERNAL_PORTS: &str = "internal_ports";
@@ -23,7 +23,7 @@ impl Migration<'_> {
     /// # Errors
     ///
     /// Returns an error if the stack does not exist, or a request fails.
-    pub async fn plan_export(&self, name: &str) -> Result<Plan, Error> {
+    pub async fn plan_export(&self, name: &str) -> Result<MigrationPlan, Error> {
         let unfinished = self.unfinished(name, false)?;
         let stack = self.anneal_stack(name).await?;
         if let Some(backup) = unfinished {
@@ -35,16 +35,16 @@ impl Migration<'_> {
             // stack, resume from the backup. If Anneal still manages the stack, the backup may be
             // outdated, so start over.
             if !stack.as_ref().is_some_and(is_kept) {
-                return Ok(Plan::interrupted(name, backup));
+                return Ok(MigrationPlan::interrupted(name, backup));
             }
         }
         match (stack, self.heat.find(name).await?) {
             (Some(stack), None) => self.rehearse_export(&stack).await,
             (Some(_), Some(_)) => {
                 let reason = "Heat already has a stack with this name";
-                Ok(Plan::blocked(name, reason.to_owned()))
+                Ok(MigrationPlan::blocked(name, reason.to_owned()))
             }
-            (None, Some(_)) => Ok(Plan::new(name, Progress::Finished)),
+            (None, Some(_)) => Ok(MigrationPlan::new(name, Progress::Finished)),
             (None, None) => Err(Error::refused(
                 format!("Anneal has no stack named {}", self.stack_name(name)),
                 "check --namespace, and `anneal stack list`",
@@ -52,7 +52,7 @@ impl Migration<'_> {
         }
     }
 
-    async fn rehearse_export(&self, stack: &v1::Stack) -> Result<Plan, Error> {
+    async fn rehearse_export(&self, stack: &v1::Stack) -> Result<MigrationPlan, Error> {
         let name = &stack.name;
         if stack.status != "converged" || stack.suspended {
             let status = if stack.suspended {
@@ -61,7 +61,7 @@ impl Migration<'_> {
                 &stack.status
             };
             let reason = format!("the stack is {status}; only a converged stack can be moved");
-            return Ok(Plan::blocked(name, reason));
+            return Ok(MigrationPlan::blocked(name, reason));
         }
         let mut backup = Backup {
             export: self.export_for_heat(name).await?,
@@ -70,7 +70,7 @@ impl Migration<'_> {
         backup.state.abandoned = Some((stack.id, stack.revision));
         backup.state.repairs_drift =
             stack.options.unwrap_or_default().drift() == v1::DriftPolicy::Heal;
-        let mut plan = Plan::new(name, Progress::NotStarted);
+        let mut plan = MigrationPlan::new(name, Progress::NotStarted);
         plan.blockers = checks::adoption_blockers(&backup.export);
         plan.warnings = checks::stale_endpoints(&backup.export, "Anneal");
         let stack_name = self.stack_name(name);

@@ -4,7 +4,7 @@ use anneal_output::exit::{Failure, Outcome};
 
 use super::flags::Flags;
 use crate::Mode;
-use crate::command::{Apply, Init, Plan};
+use crate::command::{Apply, Init, PlanArguments};
 
 /// Copies each of the `switches` that is set to `native`.
 fn copy_switches(flags: &mut Flags, switches: &[&str], native: &mut Vec<String>) -> Outcome {
@@ -100,11 +100,11 @@ fn planning_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
     Ok(native)
 }
 
-pub(super) fn plan(flags: &mut Flags) -> Outcome<Plan> {
+pub(super) fn plan(flags: &mut Flags) -> Outcome<PlanArguments> {
     let mut native = planning_flags(flags)?;
     copy_value(flags, "out", &mut native);
     copy_switches(flags, &["detailed-exitcode", "request-review"], &mut native)?;
-    Ok(Plan { native })
+    Ok(PlanArguments { native })
 }
 
 pub(super) fn apply(flags: &mut Flags, mode: Mode) -> Outcome<Apply> {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_definition::{Reference, budget};
 use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ModuleInstance, ModulePath};
 use anneal_tf_modules::{Config, Resource};
-use anneal_tf_plan::Plan;
+use anneal_tf_plan::PlannedChanges;
 use anneal_tf_syntax::{Diagnostic, Traversal};
 use sha2::{Digest, Sha256};
 
@@ -29,7 +29,7 @@ struct Barrier {
 
 pub(super) struct Dependencies<'a> {
     config: &'a Config,
-    plan: &'a Plan,
+    plan: &'a PlannedChanges,
     /// For each block, the instances that are compiled into stack resources, sorted by module
     /// instance.
     instances: BTreeMap<ConfigResource, Vec<InstanceAddress>>,
@@ -44,7 +44,7 @@ pub(super) struct Dependencies<'a> {
 }
 
 impl<'a> Dependencies<'a> {
-    pub(super) fn new(config: &'a Config, plan: &'a Plan, all: &[Instance<'a>]) -> Self {
+    pub(super) fn new(config: &'a Config, plan: &'a PlannedChanges, all: &[Instance<'a>]) -> Self {
         let mut instances = BTreeMap::<_, Vec<_>>::new();
         let mut blocks_by_name = BTreeMap::new();
         for instance in all {

@@ -7,7 +7,7 @@ use anneal_definition::{
     Compiled, CompiledOutput, CompiledResource, DriftPolicy, Evaluator as _, Fragment, Limits,
     Lookup, body, budget,
 };
-use anneal_tf_plan::{Context, Plan, ResourceChange};
+use anneal_tf_plan::{Context, PlannedChanges, ResourceChange};
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::{Marks, Name, Value};
 
@@ -29,7 +29,7 @@ use crate::symbolic::not_planned;
 /// Returns an error if a provider configuration cannot be stored.
 pub fn compile_import(
     context: Context<'_>,
-    plan: &Plan,
+    plan: &PlannedChanges,
     options: &CompileOptions,
     retained: &BTreeSet<String>,
 ) -> Result<Compiled, Diagnostic> {

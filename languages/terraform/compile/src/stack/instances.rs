@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anneal_tf_modules::Resource;
 use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ResourceMode};
-use anneal_tf_plan::{Action, Context, Plan, ProviderInstance, resource_schema};
+use anneal_tf_plan::{Action, Context, PlannedChanges, ProviderInstance, resource_schema};
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::schema::Schema;
 use anneal_tf_value::{Marks, Step, Type, Value};
@@ -38,7 +38,7 @@ pub(super) type Terms<'a> = BTreeMap<&'a InstanceAddress, Term>;
 /// `declared` the instance.
 pub(super) fn collect<'a>(
     context: Context<'a>,
-    plan: &'a Plan,
+    plan: &'a PlannedChanges,
     declared: &BTreeSet<String>,
 ) -> Result<(Vec<Instance<'a>>, Terms<'a>), Diagnostic> {
     let blocks = plan.dependencies.keys();
@@ -117,7 +117,7 @@ pub(super) fn collect<'a>(
 
 /// Returns `blocks` and their transitive dependents.
 pub(super) fn with_dependents<'a>(
-    plan: &'a Plan,
+    plan: &'a PlannedChanges,
     blocks: impl Iterator<Item = &'a ConfigResource>,
 ) -> BTreeSet<&'a ConfigResource> {
     let mut dependents = BTreeMap::<_, Vec<_>>::new();

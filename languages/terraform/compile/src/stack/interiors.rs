@@ -19,7 +19,7 @@ use anneal_tf_modules::ModuleNode;
 use anneal_tf_modules::address::{
     AbsResource, ConfigResource, InstanceKey, ModuleInstance, ModulePath,
 };
-use anneal_tf_plan::{Context, Input, InputName, Interior, Plan, ProviderInstance};
+use anneal_tf_plan::{Context, Input, InputName, Interior, PlannedChanges, ProviderInstance};
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::Value;
 use anneal_tf_value::schema::{AttributeKind, Block};
@@ -46,7 +46,10 @@ pub struct CompiledInterior {
 /// Hashes the source, the files, the constant inputs and the number of resource instances of each
 /// interior in `plan`. An interior gets no digest if it has no instances or an ephemeral input, or
 /// if it was skipped and has an unknown input.
-pub fn input_digests(context: Context<'_>, plan: &Plan) -> BTreeMap<ModuleInstance, [u8; 32]> {
+pub fn input_digests(
+    context: Context<'_>,
+    plan: &PlannedChanges,
+) -> BTreeMap<ModuleInstance, [u8; 32]> {
     let (mut found, mut digests) = (Vec::new(), Digests::default());
     for (path, interior) in &plan.interiors {
         let Some(node) = context.config.module(path) else {
@@ -91,7 +94,11 @@ pub fn input_digests(context: Context<'_>, plan: &Plan) -> BTreeMap<ModuleInstan
     found.into_iter().collect()
 }
 
-fn planned_count(plan: &Plan, module: &ModuleInstance, interior: &Interior) -> Option<usize> {
+fn planned_count(
+    plan: &PlannedChanges,
+    module: &ModuleInstance,
+    interior: &Interior,
+) -> Option<usize> {
     let counts = interior.blocks.keys().map(|resource| {
         let (module, resource) = (module.clone(), resource.clone());
         let keys = plan.resource_keys.get(&AbsResource { module, resource })?;
@@ -193,7 +200,10 @@ impl<'a> Compiler<'a> {
 /// are final unless an unknown value meets a secret, which has one of three sources: a call of
 /// `sensitive`, an object of the same module, or an input. `Term::has_secret_operand` covers the
 /// calls, the whole attributes and the constant inputs, and this function covers the rest.
-fn may_gain_marks<'a>(plan: &'a Plan, instances: &[Instance<'a>]) -> Vec<&'a ModuleInstance> {
+fn may_gain_marks<'a>(
+    plan: &'a PlannedChanges,
+    instances: &[Instance<'a>],
+) -> Vec<&'a ModuleInstance> {
     let has_inner_marks = |value: &Value| value.children().any(Value::contains_marks);
     let (mut found, mut unknown, mut marked) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
     for instance in instances {

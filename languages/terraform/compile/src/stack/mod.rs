@@ -25,7 +25,7 @@ use anneal_definition::{
 use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, ModuleInstance, ProviderAddress,
 };
-use anneal_tf_plan::{Action, Context, Plan, ProviderInstance};
+use anneal_tf_plan::{Action, Context, PlannedChanges, ProviderInstance};
 use anneal_tf_syntax::Diagnostic;
 use serde_json::{Value as Json, json};
 
@@ -117,7 +117,7 @@ pub struct Compilation {
 /// exceeded.
 pub fn compile(
     context: Context<'_>,
-    plan: &Plan,
+    plan: &PlannedChanges,
     options: &CompileOptions,
 ) -> Result<Compilation, Diagnostic> {
     budget::metered(&Limits::default(), || {
@@ -135,7 +135,7 @@ pub fn compile(
 /// Returns an error if a provider configuration cannot be stored.
 pub fn compile_destroy(
     context: Context<'_>,
-    plan: &Plan,
+    plan: &PlannedChanges,
     options: &CompileOptions,
 ) -> Result<Compiled, Diagnostic> {
     budget::metered(&Limits::default(), || {
@@ -151,7 +151,7 @@ pub fn compile_destroy(
 /// Returns an error if an output cannot be stored.
 pub fn compile_refresh(
     context: Context<'_>,
-    plan: &Plan,
+    plan: &PlannedChanges,
     options: &CompileOptions,
     retained: &BTreeSet<String>,
 ) -> Result<Compiled, Diagnostic> {
@@ -166,7 +166,7 @@ pub fn compile_refresh(
 
 fn compile_stack(
     context: Context<'_>,
-    plan: &Plan,
+    plan: &PlannedChanges,
     options: &CompileOptions,
 ) -> Result<Compilation, Diagnostic> {
     let (instances, terms) = instances::collect(context, plan, &options.declared)?;
@@ -214,7 +214,7 @@ fn compile_stack(
 
 struct Compiler<'a> {
     context: Context<'a>,
-    plan: &'a Plan,
+    plan: &'a PlannedChanges,
     options: &'a CompileOptions,
     symbolic: Symbolic<'a>,
     /// A second evaluator, created on first use, for provisioners that use ephemeral values. Such
@@ -233,7 +233,7 @@ struct Compiler<'a> {
 impl<'a> Compiler<'a> {
     fn new(
         context: Context<'a>,
-        plan: &'a Plan,
+        plan: &'a PlannedChanges,
         options: &'a CompileOptions,
         instances: &[Instance<'a>],
         terms: instances::Terms<'a>,

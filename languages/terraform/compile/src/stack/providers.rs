@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use anneal_definition::provider::{BUILTIN_PLUGIN, PLUGIN_KEY, PREFIX};
 use anneal_definition::value::{Entries, Value as Plain};
 use anneal_definition::{ParameterValue, ParameterValues, body};
-use anneal_tf_plan::{Context, Plan, ProviderInstance};
+use anneal_tf_plan::{Context, PlannedChanges, ProviderInstance};
 use anneal_tf_value::Marks;
 use serde_json::{Map, Value as Json};
 use sha2::{Digest, Sha256};
@@ -31,7 +31,7 @@ const DIGEST_BYTES: usize = 8;
 
 pub(super) struct ProviderConfigs<'a> {
     context: Context<'a>,
-    plan: &'a Plan,
+    plan: &'a PlannedChanges,
     options: &'a CompileOptions,
     /// An evaluator that is given no resources or data sources. Any provider argument that this
     /// evaluator can compute is therefore a constant.
@@ -45,7 +45,11 @@ pub(super) struct ProviderConfigs<'a> {
 }
 
 impl<'a> ProviderConfigs<'a> {
-    pub(super) fn new(context: Context<'a>, plan: &'a Plan, options: &'a CompileOptions) -> Self {
+    pub(super) fn new(
+        context: Context<'a>,
+        plan: &'a PlannedChanges,
+        options: &'a CompileOptions,
+    ) -> Self {
         let effects = Effects {
             time: options.time,
             seed: options.seed,

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_definition::budget;
 use anneal_tf_modules::address::{InstanceAddress, InstanceKey, ModuleInstance};
 use anneal_tf_modules::{Module, ModuleNode};
-use anneal_tf_plan::{Context, Plan};
+use anneal_tf_plan::{Context, PlannedChanges};
 use anneal_tf_syntax::{Diagnostic, Expr};
 use anneal_tf_value::{Name, Value};
 
@@ -105,7 +105,7 @@ impl<'a> Site<'a> {
 
 pub(crate) struct Symbolic<'a> {
     context: Context<'a>,
-    plan: &'a Plan,
+    plan: &'a PlannedChanges,
     /// The value of each resource and data source instance.
     instances: BTreeMap<&'a InstanceAddress, Term>,
     pub(crate) omitted: OmittedBlocks<'a>,
@@ -139,7 +139,7 @@ pub(crate) struct Symbolic<'a> {
 impl<'a> Symbolic<'a> {
     pub(crate) fn new(
         context: Context<'a>,
-        plan: &'a Plan,
+        plan: &'a PlannedChanges,
         instances: BTreeMap<&'a InstanceAddress, Term>,
         effects: Effects<'a>,
     ) -> Self {

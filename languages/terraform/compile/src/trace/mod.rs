@@ -14,7 +14,7 @@ use anneal_tf_modules::address::{
     AbsResource, InstanceAddress, InstanceKey, ModuleInstance, ResourceMode,
 };
 use anneal_tf_modules::{InputValues, ModuleCall, ProviderConfig, Repetition, Variable};
-use anneal_tf_plan::{Context, Plan};
+use anneal_tf_plan::{Context, PlannedChanges};
 use anneal_tf_syntax::Body;
 use anneal_tf_value::schema::Block;
 use anneal_tf_value::{Marks, Name, Type, Value, convert};
@@ -84,7 +84,7 @@ pub fn trace<T>(
 impl<'a> Tracer<'a> {
     fn new(
         context: Context<'a>,
-        plan: &'a Plan,
+        plan: &'a PlannedChanges,
         existing: &'a BTreeMap<InstanceAddress, ExistingObject>,
     ) -> Self {
         let named = existing.values();
@@ -224,7 +224,7 @@ fn member_names(body: &Body) -> impl Iterator<Item = Name> {
 /// configuration that was actually applied.
 struct Expansion<'a> {
     context: Context<'a>,
-    plan: Plan,
+    plan: PlannedChanges,
     /// The instance keys of each `module` block, as found in the addresses of the existing objects.
     /// Keyed by the calling module instance and the block's name.
     recorded: BTreeMap<(ModuleInstance, Name), BTreeSet<InstanceKey>>,
@@ -239,7 +239,7 @@ impl<'a> Expansion<'a> {
         inputs: &InputValues,
         objects: &BTreeMap<InstanceAddress, ExistingObject>,
     ) -> Self {
-        let mut plan = Plan::default();
+        let mut plan = PlannedChanges::default();
         for (name, variable) in &context.config.root().module.variables {
             let value = variable_value(variable, inputs).unwrap_or_else(Value::dynamic);
             (plan.variables).insert(name.clone(), value.with_marks(variable.marks()));

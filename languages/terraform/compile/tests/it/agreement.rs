@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use anneal_definition::{Evaluator, KnownValue, Lookup, Reference};
 use anneal_tf_compile::HclEvaluator;
-use anneal_tf_plan::{Plan, State};
+use anneal_tf_plan::{PlannedChanges, State};
 use anneal_tf_value::{Step, Value, json};
 use serde_json::Value as Json;
 
@@ -119,7 +119,7 @@ fn agrees(actual: &Leaves, expected: &Leaves) -> bool {
 
 /// Compiles `plan`, evaluates the compiled resources and outputs, and compares the results with the
 /// planned values. Returns a line for each mismatch.
-fn differences(setup: &Setup, plan: &Plan) -> Vec<String> {
+fn differences(setup: &Setup, plan: &PlannedChanges) -> Vec<String> {
     let compiled = compile_plan(setup, plan, &options()).compiled;
     let read = plan
         .prior_state

@@ -17,7 +17,7 @@ mod stack;
 use anneal_definition::{Compiled, Definition, Evaluator, KnownValue, Lookup};
 use anneal_tf_compile::{Compilation, CompileOptions, HclEvaluator, compile};
 use anneal_tf_modules::address::ProviderAddress;
-use anneal_tf_plan::{Plan, State};
+use anneal_tf_plan::{PlannedChanges, State};
 use serde_json::{Value as Json, json};
 
 use crate::harness::Setup;
@@ -51,7 +51,7 @@ fn options() -> CompileOptions {
     }
 }
 
-fn compile_plan(setup: &Setup, plan: &Plan, options: &CompileOptions) -> Compilation {
+fn compile_plan(setup: &Setup, plan: &PlannedChanges, options: &CompileOptions) -> Compilation {
     compile(setup.context(), plan, options).unwrap_or_else(|error| panic!("{error}"))
 }
 

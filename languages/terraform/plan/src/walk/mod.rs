@@ -37,7 +37,7 @@ use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::Value;
 
 pub(crate) use self::deferral::{Obstacles, Postponed};
-use crate::changes::Plan;
+use crate::changes::PlannedChanges;
 use crate::coverage::DeferralReason;
 use crate::graph::{Graph, NodeId, NodeKind, Role};
 use crate::late::LateRequest;
@@ -114,7 +114,7 @@ pub(crate) struct Walk<'a> {
     doomed: Vec<task::Task<'a, ()>>,
     create_before_destroy: Vec<bool>,
     checks: RefCell<conditions::Results>,
-    plan: Plan,
+    plan: PlannedChanges,
     late: Option<&'a LateRequest>,
 }
 
@@ -156,9 +156,9 @@ impl<'a> Walk<'a> {
             doomed: Vec::new(),
             create_before_destroy: graph.create_before_destroy(),
             checks: RefCell::default(),
-            plan: Plan {
+            plan: PlannedChanges {
                 omitted,
-                ..Plan::default()
+                ..PlannedChanges::default()
             },
             late: None,
         }
@@ -187,7 +187,7 @@ impl<'a> Walk<'a> {
         objects: BTreeMap<InstanceAddress, MovedObject>,
         providers: &[NodeId],
         postponed: Postponed,
-    ) -> (Plan, Obstacles) {
+    ) -> (PlannedChanges, Obstacles) {
         self.postponed = postponed;
         for address in objects.keys() {
             let block = self.stored.entry(address.config_resource());
@@ -252,7 +252,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    fn finish(mut self) -> Plan {
+    fn finish(mut self) -> PlannedChanges {
         let untouched = self.unclaimed.into_iter();
         let state = &mut self.plan.prior_state;
         (state.resources).extend(untouched.map(|(address, moved)| (address, moved.object)));

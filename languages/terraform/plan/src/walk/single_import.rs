@@ -6,7 +6,7 @@ use anneal_tf_value::Value;
 
 use super::imports::PendingImport;
 use super::{Mode, Walk};
-use crate::changes::{Action, Plan, ResourceChange};
+use crate::changes::{Action, PlannedChanges, ResourceChange};
 use crate::expansion::expand;
 use crate::graph::{Graph, ROOT, ResourceNode};
 use crate::moves::MovedObject;
@@ -16,7 +16,11 @@ use crate::scope::InstanceScope;
 impl Walk<'_> {
     /// Reads the object `id` for `address`. The walk must be in `Mode::Destroy`, which evaluates
     /// what a provider needs from the stored state, and ignores the arguments of managed resources.
-    pub(crate) fn plan_import(mut self, address: &InstanceAddress, id: &str) -> Option<Plan> {
+    pub(crate) fn plan_import(
+        mut self,
+        address: &InstanceAddress,
+        id: &str,
+    ) -> Option<PlannedChanges> {
         let undeclared = || {
             let summary =
                 format!("resource address \"{address}\" does not exist in the configuration");

@@ -1,6 +1,6 @@
 //! Blocks that a plan leaves out, because they are deferred or not targeted.
 
-use anneal_tf_plan::{DeferralReason, Plan, State};
+use anneal_tf_plan::{DeferralReason, PlannedChanges, State};
 
 use crate::harness::{Setup, actions, assert_contains};
 
@@ -10,12 +10,12 @@ fn deferring(files: &[(&str, &str)]) -> Setup {
     setup
 }
 
-fn deferred(plan: &Plan) -> Vec<String> {
+fn deferred(plan: &PlannedChanges) -> Vec<String> {
     let blocks = plan.deferred.iter();
     (blocks.map(|(block, reason)| format!("{block}: {reason}"))).collect()
 }
 
-fn covers(plan: &Plan, address: &str) -> bool {
+fn covers(plan: &PlannedChanges, address: &str) -> bool {
     plan.covers_instance(&address.parse().unwrap())
 }
 

@@ -3,7 +3,7 @@
 use anneal_tf_functions::NoHost;
 use anneal_tf_modules::address::ResourceMode;
 use anneal_tf_modules::{Config, InputSource, MemoryLoader, load};
-use anneal_tf_plan::{Action, Context, Options, Plan, State, StateObject, plan};
+use anneal_tf_plan::{Action, Context, Options, PlannedChanges, State, StateObject, plan};
 use anneal_tf_syntax::Diagnostics;
 use anneal_tf_value::{Data, Value};
 
@@ -51,12 +51,12 @@ impl Setup {
     }
 
     /// Returns the plan, or the text of the diagnostics.
-    pub(crate) fn try_plan(&self, state: &State) -> Result<Plan, String> {
+    pub(crate) fn try_plan(&self, state: &State) -> Result<PlannedChanges, String> {
         let (plan, diagnostics) = plan(self.context(), &self.options, state);
         plan.ok_or_else(|| messages(&diagnostics))
     }
 
-    pub(crate) fn plan(&self, state: &State) -> Plan {
+    pub(crate) fn plan(&self, state: &State) -> PlannedChanges {
         self.try_plan(state)
             .unwrap_or_else(|errors| panic!("{errors}"))
     }
@@ -130,7 +130,7 @@ pub(crate) fn render(value: &Value) -> String {
 }
 
 /// Returns the address and the action of each change.
-pub(crate) fn actions(plan: &Plan) -> Vec<String> {
+pub(crate) fn actions(plan: &PlannedChanges) -> Vec<String> {
     let changes = plan.resources.iter();
     (changes.map(|it| format!("{} {}", it.address, it.action.names().join(",")))).collect()
 }

@@ -1,6 +1,6 @@
 //! Tests `-exclude` and `-refresh-only`.
 
-use anneal_tf_plan::{Plan, State};
+use anneal_tf_plan::{PlannedChanges, State};
 
 use crate::harness::{Setup, actions, assert_contains, messages, render};
 
@@ -29,12 +29,12 @@ fn excluding(main: &str, address: &str) -> Setup {
     setup
 }
 
-fn addresses(plan: &Plan) -> String {
+fn addresses(plan: &PlannedChanges) -> String {
     let addresses = Vec::from_iter(plan.resources.iter().map(|it| it.address.to_string()));
     addresses.join(" ").replace("fake_server.", "")
 }
 
-fn outputs(plan: &Plan) -> String {
+fn outputs(plan: &PlannedChanges) -> String {
     let outputs = plan.outputs.iter();
     Vec::from_iter(outputs.map(|(name, change)| format!("{name}={}", render(&change.after))))
         .join(" ")

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use anneal_tf_modules::InputSource;
-use anneal_tf_plan::{Plan, ResourceChange, State};
+use anneal_tf_plan::{PlannedChanges, ResourceChange, State};
 use anneal_tf_value::Value;
 
 use crate::harness::{Setup, render};
@@ -53,7 +53,7 @@ fn run(file: &str) {
     assert!(failures.is_empty(), "{failures}");
 }
 
-fn plan(sections: &Sections<'_>) -> Result<Plan, String> {
+fn plan(sections: &Sections<'_>) -> Result<PlannedChanges, String> {
     let files = |prefix: &str| {
         let files = sections.iter().filter(|(name, _)| name.ends_with(".tf"));
         Vec::from_iter(files.filter_map(|(name, text)| Some((name.strip_prefix(prefix)?, *text))))
@@ -76,7 +76,7 @@ fn plan(sections: &Sections<'_>) -> Result<Plan, String> {
     setup.try_plan(&state)
 }
 
-fn summarize(plan: &Plan) -> String {
+fn summarize(plan: &PlannedChanges) -> String {
     let mut lines: Vec<_> = plan.resources.iter().map(describe).collect();
     for (name, change) in &plan.outputs {
         let (after, marks) = change.after.unmark_deep();

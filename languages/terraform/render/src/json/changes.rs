@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ResourceAddress};
 use anneal_tf_plan::{
-    Action, DeferralReason, DeposedObject, OutputChange, Plan, ProviderInstance, ResourceChange,
-    StateObject,
+    Action, DeferralReason, DeposedObject, OutputChange, PlannedChanges, ProviderInstance,
+    ResourceChange, StateObject,
 };
 use anneal_tf_value::{Path, Step, Type, Value};
 
@@ -34,7 +34,7 @@ pub(super) fn instance_fields(
 /// Writes `resource_changes`. Includes the deposed objects if their states are given.
 pub(super) fn resource_changes(
     json: &mut Json<'_>,
-    plan: &Plan,
+    plan: &PlannedChanges,
     deposed: Option<&BTreeMap<String, StateObject>>,
 ) {
     json.list(|json| {

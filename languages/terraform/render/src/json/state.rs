@@ -8,7 +8,7 @@ use anneal_tf_modules::LANGUAGE_VERSION;
 use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, ModuleInstance, Name, ResourceMode,
 };
-use anneal_tf_plan::{Action, Plan, ResourceChange, StateObject};
+use anneal_tf_plan::{Action, PlannedChanges, ResourceChange, StateObject};
 use anneal_tf_value::Value;
 
 use super::changes::{instance_fields, resource_fields};
@@ -98,7 +98,7 @@ fn stored_resource(json: &mut Json<'_>, object: &Object) {
     });
 }
 
-pub(super) fn planned_values(json: &mut Json<'_>, plan: &Plan) {
+pub(super) fn planned_values(json: &mut Json<'_>, plan: &PlannedChanges) {
     let outputs = plan.outputs.iter();
     let outputs = outputs.filter(|(_, change)| change.action != Action::Delete);
     let outputs = outputs.map(|(name, change)| (name, &change.after));
@@ -137,7 +137,7 @@ fn attributes(json: &mut Json<'_>, schema_version: i64, value: &Value) {
 
 /// Writes the `prior_state` field of a JSON plan. Omits the field if the state has no resources and
 /// no outputs.
-pub(super) fn prior_state(json: &mut Json<'_>, plan: &Plan) {
+pub(super) fn prior_state(json: &mut Json<'_>, plan: &PlannedChanges) {
     let (outputs, resources) = (refreshed_outputs(plan), &plan.prior_state.resources);
     if outputs.is_empty() && resources.is_empty() {
         return;
@@ -156,7 +156,7 @@ pub(super) fn prior_state(json: &mut Json<'_>, plan: &Plan) {
 }
 
 /// Returns the stored outputs, updated with the planned values that are already known.
-fn refreshed_outputs(plan: &Plan) -> BTreeMap<&Name, &Value> {
+fn refreshed_outputs(plan: &PlannedChanges) -> BTreeMap<&Name, &Value> {
     let mut outputs: BTreeMap<_, _> = plan.prior_state.outputs.iter().collect();
     let planned = plan
         .outputs
@@ -168,7 +168,7 @@ fn refreshed_outputs(plan: &Plan) -> BTreeMap<&Name, &Value> {
 
 /// Returns the resources that a resource block depends on, directly or indirectly.
 fn transitive_dependencies<'a>(
-    plan: &'a Plan,
+    plan: &'a PlannedChanges,
     block: &ConfigResource,
 ) -> BTreeSet<&'a ConfigResource> {
     let direct = |block: &ConfigResource| {
@@ -189,7 +189,7 @@ fn transitive_dependencies<'a>(
 
 fn prior_resource(
     json: &mut Json<'_>,
-    plan: &Plan,
+    plan: &PlannedChanges,
     address: &InstanceAddress,
     object: &StateObject,
 ) {

@@ -89,7 +89,7 @@ fn change(address: &str, action: Action, before: &str, after: &str) -> ResourceC
     }
 }
 
-fn text_with(plan: &Plan, options: Options<'_>) -> String {
+fn text_with(plan: &PlannedChanges, options: Options<'_>) -> String {
     let mut out = Vec::new();
     write_plan(&mut out, plan, options).unwrap();
     String::from_utf8(out).unwrap()
@@ -97,9 +97,9 @@ fn text_with(plan: &Plan, options: Options<'_>) -> String {
 
 fn text(resources: impl Into<Vec<ResourceChange>>) -> String {
     text_with(
-        &Plan {
+        &PlannedChanges {
             resources: resources.into(),
-            ..Plan::default()
+            ..PlannedChanges::default()
         },
         Options::default(),
     )
@@ -179,7 +179,7 @@ fn every_action_is_explained_and_counted() {
         status: CheckStatus::Fail,
         messages: vec!["The site is down.".into()],
     };
-    let plan = Plan {
+    let plan = PlannedChanges {
         resources,
         drift: vec![
             change(
@@ -209,7 +209,7 @@ fn every_action_is_explained_and_counted() {
             address: "check.up".into(),
             instances: vec![failed],
         }],
-        ..Plan::default()
+        ..PlannedChanges::default()
     };
     assert_text(
         &text_with(&plan, Options::default()),
@@ -228,9 +228,9 @@ fn empty_plan_reports_no_changes() {
 
 #[test]
 fn deferred_blocks_and_deposed_objects_follow_the_summary() {
-    let mut plan = Plan {
+    let mut plan = PlannedChanges {
         resources: vec![change("x_server.a", Action::Create, "null", "{}")],
-        ..Plan::default()
+        ..PlannedChanges::default()
     };
     let address = change("x_server.b[0]", Action::NoOp, "{}", "{}").address;
     let reason = anneal_tf_plan::DeferralReason::UnknownInstances("count");
@@ -257,14 +257,14 @@ fn deferred_blocks_and_deposed_objects_follow_the_summary() {
 fn deposed_object_of_a_forgotten_resource_is_not_listed_as_destroyed() {
     let forgotten = change("x_server.a", Action::Forget, "{}", "null");
     let (address, key) = (forgotten.address.clone(), "7".to_owned());
-    let plan = Plan {
+    let plan = PlannedChanges {
         resources: vec![forgotten],
         deposed: vec![anneal_tf_plan::DeposedObject {
             address,
             key,
             skip_destroy: false,
         }],
-        ..Plan::default()
+        ..PlannedChanges::default()
     };
     let text = text_with(&plan, Options::default());
     let (_, notes) = text.split_once("0 to destroy, 2 to forget.").unwrap();
@@ -273,7 +273,7 @@ fn deposed_object_of_a_forgotten_resource_is_not_listed_as_destroyed() {
 
     // Without its resource, the object is destroyed, and is the plan's only action.
     let resources = Vec::new();
-    let text = text_with(&Plan { resources, ..plan }, Options::default());
+    let text = text_with(&PlannedChanges { resources, ..plan }, Options::default());
     assert!(text.starts_with(ACTIONS_HEADING), "{text}");
     assert!(text.contains("0 to change, 1 to destroy."), "{text}");
 }
@@ -299,9 +299,9 @@ fn value_is_masked_if_either_side_is_sensitive() {
 #[test]
 fn escape_sequences_appear_only_as_requested_colors() {
     let after = r#"{"zone": "\u001b[2J", "script": "a\n\u009b2J\r", "tags": {"\u001b": 1}}"#;
-    let plan = Plan {
+    let plan = PlannedChanges {
         resources: vec![change("x_server.a", Action::Create, "null", after)],
-        ..Plan::default()
+        ..PlannedChanges::default()
     };
     assert!(!text_with(&plan, Options::default()).contains(|c: char| c.is_control() && c != '\n'));
     let colored = text_with(
@@ -323,9 +323,9 @@ fn quoted_secret_is_masked_without_hiding_the_change() {
             .to_string()
     };
     let (before, after) = (values("old-secret", 1), values("new-secret", 2));
-    let plan = Plan {
+    let plan = PlannedChanges {
         resources: vec![change("x_server.a", Action::Update, &before, &after)],
-        ..Plan::default()
+        ..PlannedChanges::default()
     };
     let secrets = ["old-secret", "new-secret", r#"{"key":"private-part"}"#].map(String::from);
     let options = Options {

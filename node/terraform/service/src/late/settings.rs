@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_definition::{ParameterValue, ParameterValues};
 use anneal_tf_compile::late::LATE_KEY;
 use anneal_tf_modules::address::ResourceMode;
-use anneal_tf_plan::Plan;
+use anneal_tf_plan::PlannedChanges;
 use anneal_tf_value::{Type, json};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -71,7 +71,7 @@ impl LateSettings {
         parameters.insert(LATE_KEY.to_owned(), parameter);
     }
 
-    pub(crate) fn remote_states(plan: &Plan) -> BTreeMap<String, String> {
+    pub(crate) fn remote_states(plan: &PlannedChanges) -> BTreeMap<String, String> {
         let objects = plan.prior_state.resources.iter();
         let states = objects.filter(|(address, object)| {
             address.resource.mode == ResourceMode::Data

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::{STATE_FILE_SECRETS, hidden};
 use anneal_provider_core::Sandbox;
-use anneal_tf_plan::{Plan, sensitive_strings};
+use anneal_tf_plan::{PlannedChanges, sensitive_strings};
 use anneal_tf_value::Value;
 
 /// Ends the key under which the results of a plan hold the secrets of a read.
@@ -37,7 +37,7 @@ impl FileSecrets {
     }
 
     /// Adds the namespace's secrets that `external` programs have inherited and returned.
-    pub(crate) fn add_program_results(&mut self, plan: &Plan, sandbox: &Sandbox) {
+    pub(crate) fn add_program_results(&mut self, plan: &PlannedChanges, sandbox: &Sandbox) {
         let objects = plan.prior_state.resources.iter();
         let programs = objects.filter(|(address, _)| &*address.resource.type_name == "external");
         let results = programs.filter_map(|(_, object)| object.value.get("result"));

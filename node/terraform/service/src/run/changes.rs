@@ -9,7 +9,7 @@ use anneal_changes::configuration::{
 use anneal_definition::{Compiled, body::TERRAFORM_PROPERTY};
 use anneal_tf_compile::{Compilation, CompileOptions, CompiledInterior};
 use anneal_tf_modules::address::ModuleInstance;
-use anneal_tf_plan::{DeferralReason, Plan, ResourceChange};
+use anneal_tf_plan::{DeferralReason, PlannedChanges, ResourceChange};
 use anneal_tf_syntax::{Diagnostic, Diagnostics, Severity};
 
 use super::{Run, Session};
@@ -49,7 +49,7 @@ impl Run<'_> {
     pub(super) fn compile_if_possible(
         &self,
         session: &Session<'_>,
-        plan: &mut Plan,
+        plan: &mut PlannedChanges,
         record: &Record,
         diagnostics: &mut Diagnostics,
     ) -> Result<Option<Changes>, Diagnostics> {
@@ -92,7 +92,7 @@ impl Run<'_> {
     fn compile(
         &self,
         session: &Session<'_>,
-        plan: &mut Plan,
+        plan: &mut PlannedChanges,
         record: &Record,
     ) -> Result<Changes, Diagnostic> {
         let Session {
@@ -170,7 +170,7 @@ impl Run<'_> {
     fn declare(
         &self,
         session: &Session<'_>,
-        plan: &mut Plan,
+        plan: &mut PlannedChanges,
         options: &CompileOptions,
     ) -> Result<Compilation, Diagnostic> {
         let context = session.context;
@@ -199,7 +199,7 @@ impl Run<'_> {
     fn declare_destroy(
         &self,
         session: &Session<'_>,
-        plan: &Plan,
+        plan: &PlannedChanges,
         options: &CompileOptions,
     ) -> Result<Compilation, Diagnostic> {
         let Session {
@@ -223,7 +223,7 @@ impl Run<'_> {
     fn compile_options(
         &self,
         session: &Session<'_>,
-        plan: &Plan,
+        plan: &PlannedChanges,
         record: &Record,
     ) -> CompileOptions {
         let (stack, config) = (session.stored.stack, session.context.config);

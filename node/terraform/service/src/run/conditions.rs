@@ -4,7 +4,7 @@ use anneal_definition::ParameterValues;
 use anneal_definition::provider::PLAN_CONDITIONS_KEY;
 use anneal_definition::source_stack::hidden;
 use anneal_terraform::PlanConditions;
-use anneal_tf_plan::Plan;
+use anneal_tf_plan::PlannedChanges;
 
 use super::{Run, Session};
 use crate::archives;
@@ -14,7 +14,7 @@ impl Run<'_> {
     pub(super) fn store_conditions(
         &self,
         session: &Session<'_>,
-        plan: &Plan,
+        plan: &PlannedChanges,
         values: &mut ParameterValues,
     ) {
         let stack = session.stored.stack;

@@ -5,7 +5,7 @@ use anneal_changes::submission::SubmitError;
 use anneal_proto::v1::plan_document::Kind;
 use anneal_tf_modules::address::ResourceMode;
 use anneal_tf_modules::{Config, ProvisionerWhen};
-use anneal_tf_plan::Plan;
+use anneal_tf_plan::PlannedChanges;
 use anneal_tf_syntax::printable;
 use prost::Message as _;
 
@@ -76,7 +76,7 @@ impl Run<'_> {
     }
 
     /// Returns a note about the resources that could not follow the stack to another host.
-    pub(super) fn tied_resources_note(&self, plan: &Plan) -> Option<String> {
+    pub(super) fn tied_resources_note(&self, plan: &PlannedChanges) -> Option<String> {
         self.request.store.filter(|store| !store.has_equal_paths)?;
         let (_, apply) = self.directory.copies()?;
         let mut tied = pin::storing_path(plan, apply);
@@ -95,7 +95,7 @@ impl Run<'_> {
     /// Returns the archives that the plan has written, if the request asks for them.
     pub(super) fn planned_files(
         &self,
-        plan: &Plan,
+        plan: &PlannedChanges,
     ) -> Result<Option<(Kind, Vec<u8>)>, SubmitError> {
         if !self
             .configuration

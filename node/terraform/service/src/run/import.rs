@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anneal_tf_compile::{Compilation, CompileOptions, compile_import};
 use anneal_tf_modules::address::InstanceAddress;
-use anneal_tf_plan::{Plan, State};
+use anneal_tf_plan::{PlannedChanges, State};
 use anneal_tf_syntax::Diagnostic;
 
 use super::Session;
@@ -30,7 +30,7 @@ pub(super) fn check_vacant(
 
 pub(super) fn declare(
     session: &Session<'_>,
-    plan: &Plan,
+    plan: &PlannedChanges,
     options: &CompileOptions,
 ) -> Result<Compilation, Diagnostic> {
     let changes = plan.resources.iter();

@@ -13,7 +13,7 @@ use anneal_changes::configuration::{ModuleRecords, ModuleShape, Retry, StoredMod
 use anneal_tf_compile::late::LATE_KEY;
 use anneal_tf_compile::{InstanceRecord, input_digests};
 use anneal_tf_modules::address::{ConfigResource, ModuleInstance};
-use anneal_tf_plan::Plan;
+use anneal_tf_plan::PlannedChanges;
 use anneal_tf_value::{Name, Value};
 
 use self::records::Records;
@@ -53,7 +53,7 @@ impl<'a> Run<'a> {
     pub(super) fn check_inputs(
         &self,
         session: &Session<'_>,
-        plan: &Plan,
+        plan: &PlannedChanges,
         record: &Record,
         reads: Option<&Results>,
     ) -> Result<CheckedInputs, Retry> {
@@ -85,7 +85,7 @@ impl<'a> Run<'a> {
     pub(super) fn check_definitions(
         &self,
         session: &Session<'_>,
-        (plan, inputs, changes): (&Plan, &CheckedInputs, Option<&Changes>),
+        (plan, inputs, changes): (&PlannedChanges, &CheckedInputs, Option<&Changes>),
         record: &Record,
         reads: Option<&Results>,
     ) -> Result<Option<ModuleRecords>, Retry> {
@@ -148,7 +148,7 @@ impl<'a> Run<'a> {
 /// Returns whether this plan is simple enough to be computed incrementally. Moves, imports,
 /// deferred blocks and late inputs (such as ephemeral values) all require a full plan, because they
 /// may refer to resources in skipped modules.
-fn is_regular(plan: &Plan, changes: &Changes) -> bool {
+fn is_regular(plan: &PlannedChanges, changes: &Changes) -> bool {
     let mut all = plan.resources.iter().chain(&plan.drift);
     all.all(|it| it.previous_address.is_none() && it.import_id.is_none())
         && plan.deferred.is_empty()
@@ -159,7 +159,7 @@ fn is_regular(plan: &Plan, changes: &Changes) -> bool {
 
 fn retry(
     needed: &[&StoredModule],
-    (plan, record): (&Plan, &Record),
+    (plan, record): (&PlannedChanges, &Record),
     reads: Option<&Results>,
     represented: BTreeSet<ModuleShape>,
 ) -> Retry {
@@ -180,7 +180,7 @@ fn retry(
 }
 
 /// Returns whether the plan evaluated a block whose objects were not loaded.
-fn plans_omitted_block(plan: &Plan) -> bool {
+fn plans_omitted_block(plan: &PlannedChanges) -> bool {
     plan.resources.iter().any(|change| {
         plan.omitted.modules.contains_key(&change.address.module)
             && (plan.omitted.blocks).contains(&change.address.config_resource())

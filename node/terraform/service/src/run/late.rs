@@ -2,7 +2,7 @@
 //! are not persisted, such as ephemeral values and write-only arguments.
 
 use anneal_tf_modules::{InputValues, Loaded};
-use anneal_tf_plan::Plan;
+use anneal_tf_plan::PlannedChanges;
 
 use super::changes::Changes;
 use super::{Run, Session};
@@ -23,7 +23,7 @@ impl Run<'_> {
     pub(super) fn store_late(
         &self,
         session: &Session<'_>,
-        plan: &Plan,
+        plan: &PlannedChanges,
         record: &Record,
         ephemeral: &InputValues,
         changes: &mut Changes,

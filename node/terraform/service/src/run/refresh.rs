@@ -5,7 +5,7 @@ use anneal_changes::configuration::{
     InstanceAction, PlannedInstance, RecordedDrift, RefreshedInstance, StoredInstance, StoredStack,
 };
 use anneal_tf_compile::{CompileOptions, compile_refresh};
-use anneal_tf_plan::{Action, Plan, ResourceChange};
+use anneal_tf_plan::{Action, PlannedChanges, ResourceChange};
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::Value;
 
@@ -16,7 +16,7 @@ use crate::stored::managed_address;
 
 pub(super) fn changes(
     session: &Session<'_>,
-    plan: &Plan,
+    plan: &PlannedChanges,
     options: &CompileOptions,
 ) -> Result<Changes, Diagnostic> {
     let stack = session.stored.stack;
@@ -49,7 +49,7 @@ pub(super) fn changes(
 
 fn add_drift(
     changes: &mut Changes,
-    plan: &Plan,
+    plan: &PlannedChanges,
     drift: &ResourceChange,
     (stack, stored): (&StoredStack, &StoredInstance),
 ) -> Result<(), String> {
@@ -104,7 +104,7 @@ fn check_move(
 }
 
 fn refreshed(
-    plan: &Plan,
+    plan: &PlannedChanges,
     drift: &ResourceChange,
     stored: &StoredInstance,
 ) -> Result<RefreshedInstance, String> {

@@ -5,7 +5,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 
 use anneal_tf_modules::address::ProviderAddress;
-use anneal_tf_plan::Plan;
+use anneal_tf_plan::PlannedChanges;
 use anneal_tf_plan_io::providers::read_lock_file;
 use anneal_tf_plan_io::sources::Reader;
 use anneal_tf_syntax::Source;
@@ -84,7 +84,7 @@ impl Run<'_> {
 
     /// Returns whether `plan`, which refreshes, is as good as a drift check without findings. With
     /// local state, plans do not rely on drift checks.
-    pub(super) fn confirms_all_objects(&self, plan: &Plan, changes: &Changes) -> bool {
+    pub(super) fn confirms_all_objects(&self, plan: &PlannedChanges, changes: &Changes) -> bool {
         let settings = self.configuration;
         self.request.stack.is_some_and(|stack| stack.is_converged)
             && settings.local_directory.is_empty()

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anneal_provider_core::{
     AcceptRequest, Accepted, Applied, ApplyRequest, CallContext, Diagnostic, Failure,
-    LookUpRequest, Observed, Plan, PlanRequest, PropertyPath, Provider, ReadRequest, Sandbox,
-    TypeSchema, Values,
+    LookUpRequest, Observed, PlanRequest, PlanResponse, PropertyPath, Provider, ReadRequest,
+    Sandbox, TypeSchema, Values,
 };
 use async_trait::async_trait;
 
@@ -203,7 +203,7 @@ impl Provider for PluginTypes {
         }
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         self.hosted.plan(request).await
     }
 

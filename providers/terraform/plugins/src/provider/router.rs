@@ -7,7 +7,7 @@ use std::time::Duration;
 use anneal_provider_core::{
     AcceptRequest, Accepted, ActionKind, Aim, Applied, ApplyRequest, CallContext, CommandLog,
     Diagnostic, Failure, ImportRequest, Logs, LogsRequest, LookUpRequest, ObjectState, Observed,
-    Plan, PlanRequest, PropertyPath, Provider, ReadRequest, TypeSchema, Values,
+    PlanRequest, PlanResponse, PropertyPath, Provider, ReadRequest, TypeSchema, Values,
 };
 use async_trait::async_trait;
 use serde_json::Value as Json;
@@ -173,7 +173,7 @@ impl Provider for Router {
         true
     }
 
-    async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, request: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         self.route(request.config).plan(request).await
     }
 

@@ -42,7 +42,7 @@ pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) 
         OutputChoice::TerraformJson => out.bytes(&plan.document)?,
         OutputChoice::Json => {
             let (summary, resources) = (plan.summary.clone(), plan.resources.clone());
-            out.json(&plan_json::Plan::new(
+            out.json(&plan_json::PlanJson::new(
                 &change.request.stack(),
                 summary,
                 resources,

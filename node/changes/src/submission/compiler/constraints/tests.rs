@@ -3,8 +3,8 @@
 use std::sync::Mutex;
 
 use anneal_provider_core::{
-    Applied, ApplyRequest, CallContext, Failure, Kind, LookUpRequest, Observed, Plan, PlanRequest,
-    ReadRequest,
+    Applied, ApplyRequest, CallContext, Failure, Kind, LookUpRequest, Observed, PlanRequest,
+    PlanResponse, ReadRequest,
 };
 use anneal_template::Hot;
 use async_trait::async_trait;
@@ -63,7 +63,7 @@ impl Provider for FakeCloud {
         }
     }
 
-    async fn plan(&self, _: PlanRequest<'_>) -> Result<Plan, Failure> {
+    async fn plan(&self, _: PlanRequest<'_>) -> Result<PlanResponse, Failure> {
         Err(Failure::refused("not supported by this fake"))
     }
 

@@ -2,7 +2,7 @@
 
 use anneal_changes::configuration::{ModuleRecords, StoredStack};
 use anneal_tf_modules::address::InstanceKey;
-use anneal_tf_plan::Plan;
+use anneal_tf_plan::PlannedChanges;
 
 use crate::record::Record;
 
@@ -66,7 +66,7 @@ impl<'a> Records<'a> {
     }
 
     /// Returns the records for the interiors of `plan` that have these `digests`.
-    pub(super) fn encode(self, plan: &Plan, mut digests: Vec<Digest>) -> ModuleRecords {
+    pub(super) fn encode(self, plan: &PlannedChanges, mut digests: Vec<Digest>) -> ModuleRecords {
         let mut blocks = Vec::new();
         for (path, interior) in &plan.interiors {
             let module = path.unkeyed_instance();
