@@ -177,7 +177,7 @@ fn parse_import(text: &str) -> Result<(String, String), String> {
 
 /// The `--plan` flag, which applies a change only if it still matches an earlier preview.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Plan {
+pub(crate) struct PlanIdArg {
     /// Apply exactly the previewed plan with this ID, or fail if the plan is out of date
     #[arg(long, value_name = "ID")]
     pub(crate) plan: Option<String>,

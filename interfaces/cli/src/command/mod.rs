@@ -61,7 +61,7 @@ pub(crate) use target::Target;
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Show the changes that a template or .tf files require
-    Plan(plan::Plan),
+    Plan(plan::PlanArgs),
     /// Show a plan, ask for confirmation, and apply exactly that plan
     Apply(plan::apply::Apply),
     /// Show the plan to delete a stack, ask for confirmation, and apply it

@@ -6,7 +6,7 @@ use std::time::Instant;
 use anneal_client::{Client, Goal, Read, StackName, v1};
 use clap::Args;
 
-use super::change::{BaseRevision, Imports, Plan, StackOptions};
+use super::change::{BaseRevision, Imports, PlanIdArg, StackOptions};
 use super::plan::request::PlanRequest;
 use super::stack::preview::preview;
 use super::target::{self, Intent, Target};
@@ -71,7 +71,7 @@ pub(crate) struct Up {
     base: BaseRevision,
 
     #[command(flatten)]
-    plan: Plan,
+    plan: PlanIdArg,
 
     #[command(flatten)]
     imports: Imports,

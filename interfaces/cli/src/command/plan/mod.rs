@@ -45,7 +45,7 @@ use crate::output::Out;
      readable only by its owner.\n\nFor a directory of .tf files, -o terraform-json prints \
      Terraform's plan format. Terraform's flags also work with a single dash."
 )]
-pub(crate) struct Plan {
+pub(crate) struct PlanArgs {
     /// Template file (`-` for standard input), directory of .tf files or name of a stack [default:
     /// anneal.yaml, or else the .tf files in this directory]
     #[arg(value_name = "FILE|DIR|STACK")]
@@ -73,7 +73,7 @@ pub(crate) struct Plan {
     pub(crate) change: ChangeArgs,
 }
 
-impl Plan {
+impl PlanArgs {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         if self.expiry.expires_in.is_some() && !self.request_review {
             return Err(Failure::Usage("--expires-in needs --request-review".into()));

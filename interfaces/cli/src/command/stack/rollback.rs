@@ -7,7 +7,7 @@ use super::StackArgs;
 use super::preview::preview;
 use super::verb::{StackOperation, converged};
 use crate::cli::{RequestTimeout, WaitArgs};
-use crate::command::change::{BaseRevision, Plan};
+use crate::command::change::{BaseRevision, PlanIdArg};
 use crate::command::plan::{Driver, request::PlanRequest};
 use crate::confirm::{self, Confirmation};
 use crate::context::{CliContext, Session};
@@ -35,7 +35,7 @@ pub(crate) struct Rollback {
     preview: bool,
 
     #[command(flatten)]
-    plan: Plan,
+    plan: PlanIdArg,
 
     #[command(flatten)]
     confirmation: Confirmation,

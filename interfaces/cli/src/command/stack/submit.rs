@@ -11,7 +11,8 @@ use crate::cli::TemplateInputs;
 use crate::cli::{Parameters, RequestTimeout, WaitArgs};
 use crate::client_error::with_sources;
 use crate::command::change::{
-    BaseRevision, Imports, KeptInputs, Plan, StackOptions, TemplateArgs, check_cleared_parameters,
+    BaseRevision, Imports, KeptInputs, PlanIdArg, StackOptions, TemplateArgs,
+    check_cleared_parameters,
 };
 use crate::command::plan::request::PlanRequest;
 use crate::confirm::Confirmation;
@@ -36,7 +37,7 @@ pub(crate) struct Create {
     wait: WaitArgs,
 
     #[command(flatten)]
-    plan: Plan,
+    plan: PlanIdArg,
 
     #[command(flatten)]
     imports: Imports,
@@ -99,7 +100,7 @@ pub(crate) struct Update {
     base: BaseRevision,
 
     #[command(flatten)]
-    plan: Plan,
+    plan: PlanIdArg,
 
     #[command(flatten)]
     imports: Imports,
@@ -219,7 +220,7 @@ pub(crate) struct Patch {
     base: BaseRevision,
 
     #[command(flatten)]
-    plan: Plan,
+    plan: PlanIdArg,
 
     #[command(flatten)]
     pub(crate) limit: RequestTimeout,

@@ -120,7 +120,7 @@ impl Tofu<'_> {
         Ok(parse_native(words)?.command)
     }
 
-    fn native_plan(&self, flags: &[String]) -> Outcome<super::plan::Plan> {
+    fn native_plan(&self, flags: &[String]) -> Outcome<super::plan::PlanArgs> {
         match self.native("plan", ".", flags)? {
             super::Command::Plan(plan) => Ok(plan),
             _ => Err(Failure::new("internal error: `plan` is another command")),

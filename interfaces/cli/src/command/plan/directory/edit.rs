@@ -8,7 +8,7 @@ use anneal_tf_workdir::publishing;
 
 use super::apply::{note, staleness};
 use super::change::Change;
-use super::{Plan, guard, print, running};
+use super::{PlanArgs, guard, print, running};
 use crate::cli::WaitMode;
 use crate::command::plan::driver::MAX_ATTEMPTS;
 use crate::context::{CliContext, Session};
@@ -24,7 +24,7 @@ pub(crate) enum Edited {
     Resources(Vec<v1::PreviewResource>),
 }
 
-impl Plan {
+impl PlanArgs {
     /// Plans `edits` for the working directory, and applies the plan without a prompt.
     pub(crate) async fn edit_state(
         self,

@@ -23,7 +23,7 @@ pub(crate) use self::edit::Edited;
 pub(crate) use self::guard::check_backend_before_deletion;
 pub(super) use self::print::{rejection, write_text};
 pub(super) use self::reviewed::{check_request, check_review};
-use super::{Plan, cluster_id, file};
+use super::{PlanArgs, cluster_id, file};
 use crate::cli::OutputChoice;
 #[cfg(not(feature = "server"))]
 use crate::command::no_server::stackless;
@@ -36,7 +36,7 @@ use crate::provider_log::LogFollower;
 const NO_STATE_NOTE: &str = "note: this directory has no local state, so the plan starts from an \
     empty stack\n  to plan against a cluster, pass --endpoints HOST:PORT or set ANNEAL_ENDPOINTS";
 
-impl Plan {
+impl PlanArgs {
     /// Requests a review of the plan for the directory `path`. Returns whether the plan has changes.
     pub(super) async fn review_directory(self, ctx: &CliContext, path: &Path) -> Outcome<bool> {
         let change = Change::load(ctx, path, &self.change, &self.configuration)?;
