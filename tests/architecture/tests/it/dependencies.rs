@@ -494,23 +494,63 @@ fn crates_depend_only_on_allowed_crates() {
     assert_no_violations(&violations(&workspace::crates(), RULES));
 }
 
-/// Reports each dependency of an engine crate on a crate under `interfaces/`. Only `node` itself,
-/// which serves the Heat API and the web UI, and the tests may have such dependencies.
-fn dependencies_on_interfaces(crates: &[Crate]) -> Vec<String> {
-    let (interfaces, others): (Vec<_>, Vec<_>) = crates
-        .iter()
-        .partition(|member| member.directory.starts_with("interfaces"));
-    assert!(!interfaces.is_empty(), "interfaces/ contains no crate");
+/// The top-level folders, and the other folders that their crates may depend on. The architecture
+/// page draws this table.
+const LAYERS: &[(&str, &[&str])] = &[
+    ("common", &[]),
+    ("proto", &[]),
+    ("statemachine", &["common"]),
+    ("languages", &["common"]),
+    ("providers", &["common", "languages"]),
+    ("client", &["common", "proto"]),
+    (
+        "node",
+        &["common", "languages", "proto", "providers", "statemachine"],
+    ),
+    (
+        "interfaces",
+        &[
+            "client",
+            "common",
+            "languages",
+            "node",
+            "proto",
+            "providers",
+            "statemachine",
+        ],
+    ),
+];
+
+/// The interfaces that the crate `node` mounts when it assembles a member.
+const MOUNTED: [&str; 2] = ["interfaces/heat/api", "interfaces/ui"];
+
+/// Reports each dependency of a product crate on a folder that is not below its own.
+fn upward_dependencies(crates: &[Crate]) -> Vec<String> {
     let mut violations = Vec::new();
-    for member in others {
-        if member.directory == Path::new("node") || member.directory.starts_with("tests") {
+    for member in crates
+        .iter()
+        .filter(|it| !it.directory.starts_with("tests"))
+    {
+        let directory = &member.directory;
+        let Some((layer, below)) = LAYERS.iter().find(|(it, _)| directory.starts_with(it)) else {
+            violations.push(format!("{} is in no layer", directory.display()));
             continue;
-        }
-        for Crate { name, .. } in &interfaces {
-            if member.dependencies.contains(name) {
+        };
+        let mounted = if directory == Path::new("node") {
+            &MOUNTED[..]
+        } else {
+            &[]
+        };
+        for used in crates
+            .iter()
+            .filter(|it| member.dependencies.contains(&it.name))
+        {
+            let mut allowed = [layer].into_iter().chain(*below).chain(mounted);
+            if !allowed.any(|folder| used.directory.starts_with(folder)) {
                 violations.push(format!(
-                    "{} must not depend on the interface {name}: move the shared code down",
-                    member.name
+                    "{} must not depend on {}: move the shared code down",
+                    directory.display(),
+                    used.directory.display()
                 ));
             }
         }
@@ -519,8 +559,8 @@ fn dependencies_on_interfaces(crates: &[Crate]) -> Vec<String> {
 }
 
 #[test]
-fn engine_does_not_depend_on_interfaces() {
-    assert_no_violations(&dependencies_on_interfaces(&workspace::crates()));
+fn folders_depend_only_on_the_folders_below() {
+    assert_no_violations(&upward_dependencies(&workspace::crates()));
 }
 
 fn member(name: &str, dependency: &str) -> Crate {
@@ -533,13 +573,22 @@ fn member(name: &str, dependency: &str) -> Crate {
 }
 
 #[test]
-fn engine_dependency_on_an_interface_is_reported() {
-    let names = ["interfaces/heat/api", "node", "node/api", "tests/bench"];
-    let crates = names.map(|name| member(name, "interfaces/heat/api"));
+fn dependency_on_a_folder_above_or_beside_is_reported() {
+    let crates = [
+        member("interfaces/ui", "node/api"),
+        member("node", "interfaces/ui"),
+        member("node/api", "interfaces/ui"),
+        member("providers/sdk", "statemachine"),
+        member("statemachine", "serde"),
+        member("tests/bench", "interfaces/ui"),
+        member("tools", "node"),
+    ];
     assert_eq!(
-        dependencies_on_interfaces(&crates),
+        upward_dependencies(&crates),
         [
-            "node/api must not depend on the interface interfaces/heat/api: move the shared code down"
+            "node/api must not depend on interfaces/ui: move the shared code down",
+            "providers/sdk must not depend on statemachine: move the shared code down",
+            "tools is in no layer",
         ]
     );
 }
