@@ -4,6 +4,10 @@
 //! This crate converts arguments into API requests and responses into text. All decisions about
 //! stacks are taken in other crates.
 //!
+//! A change passes through four layers: `select` finds its files and its stack, `plan` computes
+//! its plan, `apply` submits that plan, and `command` defines the subcommands. Each layer uses only
+//! the layers before it.
+//!
 //! Without the feature `server`, the binary is only a client. The modules named `no_server` then
 //! replace the code that runs a member.
 
@@ -17,6 +21,7 @@ compile_error!(
     "add `--features server` for a complete binary, or `--features client` for a client"
 );
 
+mod apply;
 mod author;
 mod certificates;
 mod cli;
@@ -25,6 +30,7 @@ mod command;
 mod confirm;
 mod context;
 mod embedded;
+mod flags;
 mod follow;
 mod interrupt;
 mod limits;
@@ -38,11 +44,14 @@ mod misspelling;
 mod no_server;
 mod note;
 mod place;
+mod plan;
 mod plan_status;
 mod provider_log;
 mod run;
+mod select;
 mod sign_on;
 mod size;
+mod stack_outputs;
 mod submission;
 mod suggestions;
 mod terraform_arguments;

@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 use anneal_tf_workdir::run::is_configuration;
 use clap::CommandFactory as _;
 
-use crate::command::{Cli, Target, is_configuration_plan};
+use crate::command::Cli;
 use crate::exit::{Failure, Outcome};
+use crate::plan::file::is_configuration_plan;
+use crate::select::target::Target;
 
 /// Returns the variables that are set for `command`, in the order in which OpenTofu inserts their
 /// arguments after the command's name.

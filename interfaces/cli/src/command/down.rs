@@ -2,23 +2,22 @@
 
 use std::path::{Path, PathBuf};
 
-use anneal_client::{Client, Goal, RequestId, StackName};
+use anneal_client::Client;
 use clap::Args;
 
-use super::change::BaseRevision;
-use super::configuration::{Variables, check_deletion_by_name, existing_stack, find_stack, locate};
-use super::plan::{check_backend_before_deletion, edited_deletes, protection::ProtectedResources};
-use super::stack::snapshot::warn_of_kept_data;
-use super::target::{self, DEFAULT_TEMPLATE, Intent, Target, only_stack_name, template_stack};
-use super::unnamed::confirm_only_stack;
-use crate::cli::{RequestTimeout, WaitLimitArgs, WaitMode};
-use crate::client_error::failure;
+use crate::apply::delete::delete;
+use crate::apply::unnamed::confirm_only_stack;
+use crate::cli::{RequestTimeout, WaitLimitArgs};
 use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
-use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
+use crate::flags::change::BaseRevision;
+use crate::flags::terraform::Variables;
 use crate::locate::Inputs;
+use crate::select::configuration::{check_deletion_by_name, existing_stack, find_stack, locate};
+use crate::select::paths::{self, DEFAULT_TEMPLATE, Intent};
+use crate::select::target::{self, Target, only_stack_name, template_stack};
 
 /// Arguments of `anneal down`.
 #[derive(Debug, Args)]
@@ -61,7 +60,7 @@ pub(crate) struct Down {
 impl Down {
     pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
         let is_named = (self.name.as_deref()).is_some_and(|name| Target::of_path(name).is_none());
-        let file = self.name.as_ref().filter(|name| target::is_template(name));
+        let file = self.name.as_ref().filter(|name| paths::is_template(name));
         let mut file = file.map(PathBuf::from).or(self.file.clone());
         let mut target = match (&self.name, file.clone()) {
             (Some(name), Some(_)) => target::resolve(ctx, name, Intent::Manage).await?,
@@ -135,41 +134,4 @@ impl Down {
             }
         }
     }
-}
-
-/// Deletes `stack` without showing a plan, unless `file` or the stack's local files protect a
-/// resource.
-pub(super) async fn delete(
-    ctx: &CliContext,
-    session: &Session,
-    stack: &StackName,
-    file: Option<PathBuf>,
-    base: &BaseRevision,
-    wait_mode: WaitMode,
-) -> Outcome {
-    if !ctx.has_endpoints() {
-        crate::embedded::Embedded::refuse_copy()?;
-    }
-    let (client, request) = (&session.client, RequestId::fresh());
-    let protected = ProtectedResources::find(ctx, client, stack, file).await?;
-    protected.check_unplanned(client, stack).await?;
-    check_backend_before_deletion(ctx, client, stack).await?;
-    let template = protected.template_with_commands();
-    let edited = edited_deletes::request(ctx, client, stack, template).await?;
-    let watch = watch_before_delete(client, stack, wait_mode).await?;
-    if let Some(mut edited) = edited {
-        edited.submission.base_revision = base.base_revision;
-        let reply = client.apply(&edited.submission, &edited.options).await;
-        let reply = reply.map_err(failure)?;
-        edited.warn(&reply.warnings);
-        let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-        (change.verb, change.refresh_external) = ("being deleted", false);
-        return finish_with_goal(ctx, session, change, Goal::Deleted, wait_mode).await;
-    }
-    let deletion = client.delete_stack(&request, stack, base.base_revision);
-    let reply = warn_of_kept_data(client, stack, None, deletion)
-        .await
-        .map_err(failure)?;
-    let change = CommittedChange::from_reply(stack, reply, "being deleted").with_watch(watch);
-    finish_with_goal(ctx, session, change, Goal::Deleted, wait_mode).await
 }

@@ -1,6 +1,6 @@
 //! The subcommands. Each module defines the arguments and implementation of one command family.
 
-pub(crate) mod change;
+mod apply;
 pub(crate) mod cluster;
 pub(crate) mod completion;
 #[cfg(feature = "server")]
@@ -15,14 +15,15 @@ mod heat;
 pub(crate) mod help;
 mod login;
 pub(crate) mod manual;
-mod mistakes;
 mod namespaces;
 #[cfg(not(feature = "server"))]
 mod no_server;
+mod output;
 mod plan;
 mod policy;
 pub(crate) mod provider;
 pub(crate) mod resource;
+mod review;
 mod root;
 mod secret;
 #[cfg(feature = "server")]
@@ -30,14 +31,10 @@ pub(crate) mod serve;
 #[cfg(feature = "server")]
 pub(crate) mod settings;
 pub(crate) mod stack;
-mod stack_name;
-mod target;
-mod template_link;
 pub(crate) mod tls;
 pub(crate) mod tofu;
 pub(crate) mod token;
 pub(crate) mod ui;
-mod unnamed;
 pub(crate) mod up;
 pub(crate) mod validate;
 pub(crate) mod version;
@@ -53,9 +50,7 @@ use crate::limits::TemplateLimits;
 
 #[cfg(not(feature = "server"))]
 pub(crate) use no_server::{config, heat, serve, settings};
-pub(crate) use plan::is_configuration_plan;
 pub(crate) use root::Cli;
-pub(crate) use target::Target;
 
 /// Top-level subcommands.
 #[derive(Debug, Subcommand)]
@@ -63,14 +58,14 @@ pub(crate) enum Command {
     /// Show the changes that a template or .tf files require
     Plan(plan::PlanArgs),
     /// Show a plan, ask for confirmation, and apply exactly that plan
-    Apply(plan::apply::Apply),
+    Apply(apply::Apply),
     /// Show the plan to delete a stack, ask for confirmation, and apply it
-    Destroy(plan::apply::Destroy),
+    Destroy(apply::Destroy),
     /// List, approve, reject and apply the plans that await a review
     #[command(subcommand)]
-    Review(plan::review::Review),
+    Review(review::Review),
     /// Print the outputs of a stack
-    Output(configuration::Output),
+    Output(output::Output),
     /// Create or update a stack and wait for it to converge. Use `anneal apply --yes` instead
     #[command(hide = true)]
     Up(up::Up),
@@ -193,7 +188,7 @@ impl Command {
     pub(crate) fn prints_plan(&self) -> bool {
         matches!(
             self,
-            Self::Plan(_) | Self::Review(plan::review::Review::Show { .. })
+            Self::Plan(_) | Self::Review(review::Review::Show { .. })
         )
     }
 

@@ -10,7 +10,6 @@ use anneal_client::{Client, Error, Read, RequestId, ResourceName, v1};
 use clap::{Args, Subcommand};
 
 use super::stack::{ReadArgs, show};
-use super::target::resolve_name;
 use crate::address;
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
 use crate::client_error::failure;
@@ -22,6 +21,7 @@ use crate::follow::{
 };
 use crate::output::progress::with_wait_notice;
 use crate::output::{Out, json, table};
+use crate::select::target::resolve_name;
 
 /// Subcommands of `anneal resource`.
 #[derive(Debug, Subcommand)]

@@ -42,7 +42,7 @@ use crate::{encryption_key, log, output, providers, traces};
 )]
 pub(crate) struct Serve {
     #[command(flatten)]
-    _file: crate::command::settings::ConfigFileArg,
+    _file: ConfigFileArg,
 
     /// Directory for this member's Raft log and state, created if it does not exist
     #[arg(long, value_name = "DIR")]
@@ -502,4 +502,20 @@ fn positive(text: &str) -> Result<Duration, String> {
         return Err("must be at least 1ms".into());
     }
     Ok(time)
+}
+
+/// The `--config` flag, which is parsed first so that the file can supply the other flags.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct ConfigFileArg {
+    /// TOML configuration file. The keys are these flags without the leading dashes, such as
+    /// data-dir = "/var/lib/anneal/member". Flags and environment variables (ANNEAL_DATA_DIR)
+    /// override the file. Use `anneal config` to validate a file or print an example
+    #[arg(
+        id = "config",
+        long = "config",
+        value_name = "FILE",
+        env = "ANNEAL_CONFIG",
+        hide_env_values = true
+    )]
+    pub(crate) path: Option<PathBuf>,
 }

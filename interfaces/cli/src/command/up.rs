@@ -6,11 +6,8 @@ use std::time::Instant;
 use anneal_client::{Client, Goal, Read, StackName, v1};
 use clap::Args;
 
-use super::change::{BaseRevision, Imports, PlanIdArg, StackOptions};
-use super::plan::request::PlanRequest;
 use super::stack::preview::preview;
-use super::target::{self, Intent, Target};
-use super::unnamed::confirm_template;
+use crate::apply::unnamed::confirm_template;
 use crate::cli::TemplateInputs;
 use crate::cli::{WaitLimitArgs, WaitMode};
 use crate::client_error::{failure, with_sources};
@@ -18,12 +15,17 @@ use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
+use crate::flags::change::{BaseRevision, Imports, PlanIdArg, StackOptions};
 use crate::follow::{
     CommittedChange, Headline, RefreshResult, finish_with_goal, is_untouched_since,
     note_other_stacks, refresh_stack, report_interrupted, report_reached,
 };
 use crate::interrupt::Interrupts;
 use crate::output::summary::ChangeSummary;
+use crate::plan::request::PlanRequest;
+use crate::select::mistakes;
+use crate::select::paths::Intent;
+use crate::select::target::{self, Target};
 
 /// Arguments of `anneal up`.
 #[derive(Debug, Args)]
@@ -96,7 +98,7 @@ impl Up {
                 )));
             }
             // Without a plan, a forgotten extension must not resubmit the stored template.
-            Target::Stack(_) => return Err(target::no_template()),
+            Target::Stack(_) => return Err(mistakes::no_template()),
             _ => {}
         }
         ctx.note.set_message(&self.message);

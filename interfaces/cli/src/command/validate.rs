@@ -9,13 +9,15 @@ use std::path::{Path, PathBuf};
 use anneal_tf_workdir::run::{Task, is_configuration};
 use clap::Args;
 
-use super::configuration::{self, PipelineFlags, Variables};
 #[cfg(not(feature = "server"))]
 use super::no_server::template;
-use super::target::{Target, wrong_path};
 use crate::cli::{OutputFormat, TemplateInputs};
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
+use crate::flags::terraform::{PipelineFlags, Variables};
+use crate::select::configuration;
+use crate::select::mistakes::wrong_path;
+use crate::select::target::Target;
 
 /// Arguments of `anneal validate`.
 #[derive(Debug, Args)]

@@ -6,9 +6,9 @@ use serde_json::json;
 
 use crate::cli::{OutputFormat, RequestTimeout};
 use crate::client_error::failure;
-use crate::command::change::Drift;
 use crate::context::CliContext;
 use crate::exit::Outcome;
+use crate::flags::change::Drift;
 use crate::output::Out;
 
 /// Arguments of `anneal cluster settings`.

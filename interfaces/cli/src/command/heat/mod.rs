@@ -109,7 +109,7 @@ impl Heat {
 
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         if let Self::Export(export) = &self {
-            super::target::require_name(&export.stack)?;
+            crate::select::target::require_name(&export.stack)?;
         }
         let project = Project::log_in().await?;
         let purpose = if self.common().preview {

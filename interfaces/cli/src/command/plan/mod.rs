@@ -1,38 +1,27 @@
 //! `anneal plan`: shows the effects of a change, and optionally saves the plan for `anneal apply`.
 
-pub(crate) mod apply;
-mod args;
 mod directory;
-mod driver;
-mod duplicates;
-pub(super) mod edited_deletes;
-mod file;
-mod local_state;
-pub(super) mod protection;
-pub(crate) mod request;
-pub(crate) mod review;
-pub(crate) mod show;
+pub(super) mod edit;
 
 use std::path::{Path, PathBuf};
 
 use anneal_client::StackName;
 use clap::Args;
 
-use self::args::ChangeArgs;
-pub(crate) use self::directory::{Edited, check_backend_before_deletion};
-pub(crate) use self::driver::Driver;
-use self::file::SavedPlan;
-pub(crate) use self::file::is_configuration_plan;
-use self::request::PlanRequest;
+use super::review;
+use crate::apply::unnamed::warn_about_template;
 use crate::cli::OutputChoice;
-use crate::client_error::{failure, with_sources};
-use crate::command::configuration::PlanFlags;
-use crate::command::target::Target;
-use crate::command::unnamed::warn_about_template;
+use crate::client_error::with_sources;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome, PLAN_HAS_CHANGES, unsupported_terraform_json};
+use crate::flags::terraform::PlanFlags;
 use crate::output::Out;
+use crate::plan::args::ChangeArgs;
+use crate::plan::cluster_id;
+use crate::plan::file::{self, SavedPlan};
+use crate::plan::request::PlanRequest;
+use crate::select::target::Target;
 
 /// Arguments of `anneal plan`.
 #[derive(Debug, Args)]
@@ -181,8 +170,4 @@ fn print_saved(ctx: &CliContext, stack: &StackName, path: &Path) -> Outcome {
         "\nSaved the plan. To apply exactly this plan, run:\n  anneal apply {path}{namespace}"
     ))?;
     out.finish()
-}
-
-async fn cluster_id(session: &Session) -> Outcome<String> {
-    session.client.cluster_id().await.map_err(failure)
 }

@@ -4,7 +4,7 @@
 //! No setting is listed here. Every flag of `anneal serve` automatically becomes a file key
 //! (`data-dir`) and an environment variable (`ANNEAL_DATA_DIR`).
 
-mod example;
+pub(super) mod example;
 mod file;
 mod keys;
 mod layers;
@@ -12,8 +12,8 @@ mod layers;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use clap::CommandFactory;
 use clap::parser::ValueSource;
-use clap::{Args, CommandFactory};
 
 pub(crate) use example::example;
 pub(crate) use file::ConfigErrors;
@@ -24,22 +24,6 @@ use keys::ConfigKeys;
 
 /// The only subcommand whose flags can also come from the environment or a file.
 const COMMAND: &str = "serve";
-
-/// The `--config` flag, which is parsed first so that the file can supply the other flags.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct ConfigFileArg {
-    /// TOML configuration file. The keys are these flags without the leading dashes, such as
-    /// data-dir = "/var/lib/anneal/member". Flags and environment variables (ANNEAL_DATA_DIR)
-    /// override the file. Use `anneal config` to validate a file or print an example
-    #[arg(
-        id = "config",
-        long = "config",
-        value_name = "FILE",
-        env = "ANNEAL_CONFIG",
-        hide_env_values = true
-    )]
-    pub(crate) path: Option<PathBuf>,
-}
 
 /// Extends the arguments of `anneal serve` with settings from the environment and the configuration
 /// file. Arguments of other commands are returned unchanged.

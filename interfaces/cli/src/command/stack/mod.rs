@@ -20,12 +20,12 @@ use std::time::Duration;
 use anneal_client::Read;
 use clap::{Args, Subcommand};
 
-use super::target;
 use crate::cli::RequestTimeout;
 use crate::context::CliContext;
 use crate::exit::Outcome;
 use crate::limits::TemplateLimits;
 use crate::locate;
+use crate::select::target;
 
 /// Subcommands of `anneal stack`.
 #[derive(Debug, Subcommand)]

@@ -4,12 +4,12 @@ use anneal_client::{Submission, SubmitOptions, v1};
 use clap::Args;
 
 use crate::cli::{OutputFormat, RequestTimeout};
-use crate::command::change::{BaseRevision, TemplateArgs};
-use crate::command::plan::request::PlanRequest;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
+use crate::flags::change::{BaseRevision, TemplateArgs};
 use crate::output::Out;
+use crate::plan::request::PlanRequest;
 use crate::submission::TemplateBundle;
 
 /// Arguments of `anneal stack preview`.

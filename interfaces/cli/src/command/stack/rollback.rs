@@ -6,14 +6,15 @@ use clap::Args;
 use super::StackArgs;
 use super::preview::preview;
 use super::verb::{StackOperation, converged};
+use crate::apply::driver::Driver;
 use crate::cli::{RequestTimeout, WaitArgs};
-use crate::command::change::{BaseRevision, PlanIdArg};
-use crate::command::plan::{Driver, request::PlanRequest};
 use crate::confirm::{self, Confirmation};
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
+use crate::flags::change::{BaseRevision, PlanIdArg};
 use crate::output;
+use crate::plan::request::PlanRequest;
 
 /// Arguments of `anneal stack rollback`.
 #[derive(Debug, Args)]

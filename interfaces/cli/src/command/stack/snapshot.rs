@@ -2,21 +2,23 @@
 
 use std::time::Duration;
 
-use anneal_client::{Client, Error, Read, RequestId, StackName, Submission, SubmitOptions, v1};
+use anneal_client::{Read, RequestId, Submission, SubmitOptions, v1};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
 use super::verb::{StackOperation, converged};
 use super::{ReadArgs, StackArgs};
+use crate::apply::delete::warn_of_kept_data;
+use crate::apply::driver::Driver;
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
 use crate::client_error::failure;
-use crate::command::plan::{Driver, request::PlanRequest};
 use crate::confirm::{self, Confirmation};
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
-use crate::output::{self, Out, json, text};
+use crate::output::{Out, json, text};
+use crate::plan::request::PlanRequest;
 
 /// Subcommands of `anneal stack snapshot`.
 #[derive(Debug, Subcommand)]
@@ -178,46 +180,6 @@ impl Delete {
         })
         .await
     }
-}
-
-/// Runs `deletion`, which removes `stack` or `only` one of its snapshots, and names the stacks of
-/// images and backups that remain. The warning is computed here because the client drops response
-/// metadata, and older members send no warning.
-pub(crate) async fn warn_of_kept_data(
-    client: &Client,
-    stack: &StackName,
-    only: Option<&str>,
-    deletion: impl Future<Output = Result<v1::ChangeReply, Error>>,
-) -> Result<v1::ChangeReply, Error> {
-    let mut snapshots = match client.snapshots(stack, Read::default()).await {
-        Err(error @ Error::Unavailable(_)) => return Err(error),
-        // The deletion reports a missing stack, and the first release has no snapshots.
-        snapshots => snapshots.unwrap_or_default(),
-    };
-    snapshots.retain(|snapshot| {
-        snapshot.has_data && only.is_none_or(|id| id.eq_ignore_ascii_case(&snapshot.id))
-    });
-    let reply = deletion.await?;
-    for snapshot in snapshots {
-        let name = anneal_client::snapshot_stack(&snapshot.id);
-        let data = StackName {
-            name,
-            ..stack.clone()
-        };
-        let shown = client.show_stack(&data, Read::default()).await;
-        let is_kept = match shown {
-            Ok(shown) => shown.status != "deleting",
-            Err(error) => !matches!(error, Error::NotFound(_)),
-        };
-        if is_kept {
-            let StackName { namespace, name } = data;
-            output::note(&format!(
-                "warning: the images and backups of a snapshot are kept in the stack {name}\n  to \
-                 delete them, run `anneal destroy {name} --namespace {namespace}`"
-            ));
-        }
-    }
-    Ok(reply)
 }
 
 impl Restore {

@@ -10,18 +10,18 @@ use super::preview::preview_submission;
 use crate::cli::TemplateInputs;
 use crate::cli::{Parameters, RequestTimeout, WaitArgs};
 use crate::client_error::with_sources;
-use crate::command::change::{
-    BaseRevision, Imports, KeptInputs, PlanIdArg, StackOptions, TemplateArgs,
-    check_cleared_parameters,
-};
-use crate::command::plan::request::PlanRequest;
 use crate::confirm::Confirmation;
 use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
+use crate::flags::change::{
+    BaseRevision, Imports, KeptInputs, PlanIdArg, StackOptions, TemplateArgs,
+    check_cleared_parameters,
+};
 use crate::follow::{CommittedChange, finish_change};
 use crate::output;
 use crate::output::problems::{self, Sources};
+use crate::plan::request::PlanRequest;
 use crate::submission::TemplateBundle;
 
 /// Arguments of `anneal stack create`.

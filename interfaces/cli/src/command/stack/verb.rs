@@ -5,20 +5,20 @@ use anneal_client::{Client, Error, Goal, Read, RequestId, StackName, v1};
 use clap::Args;
 
 use super::StackArgs;
-use super::snapshot::warn_of_kept_data;
+use crate::apply::delete::{delete, warn_of_kept_data};
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs, WaitMode};
 use crate::client_error::failure;
-use crate::command::change::BaseRevision;
-use crate::command::{configuration::find_stack, down};
 use crate::confirm::{self, Confirmation};
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{DRIFT_DETECTED, FAILURE, Failure, Outcome};
+use crate::flags::change::BaseRevision;
 use crate::follow::{
     CommittedChange, finish_with_goal, note_held_actions, note_unfinished_work, resume_hint,
     watch_before_delete,
 };
 use crate::output::{self, Out, held, json, table, text};
+use crate::select::configuration::find_stack;
 
 /// Arguments of `anneal stack delete`.
 #[derive(Debug, Args)]
@@ -40,7 +40,7 @@ impl Delete {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let (stack, wait_mode) = (ctx.stack(&self.stack), self.wait.mode());
         let session = ctx.open_to_change(&self.wait).await?;
-        let outcome = down::delete(ctx, &session, &stack, None, &self.base, wait_mode).await;
+        let outcome = delete(ctx, &session, &stack, None, &self.base, wait_mode).await;
         session.close().await;
         outcome
     }

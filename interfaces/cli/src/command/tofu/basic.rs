@@ -9,10 +9,12 @@ use tokio::task::block_in_place;
 
 use super::{Tofu, print};
 use crate::client_error::failure;
-use crate::command::{configuration, is_configuration_plan};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{FAILURE, Failure, Outcome};
 use crate::output;
+use crate::plan::file::is_configuration_plan;
+use crate::select::configuration;
+use crate::stack_outputs;
 
 impl Tofu<'_> {
     pub(super) fn invocation(&self) -> run::Invocation {
@@ -99,7 +101,7 @@ impl Tofu<'_> {
         let (name, json) = (output.name.as_ref(), self.mode.json);
         let prints_secrets = name.is_some() || json || output.show_sensitive;
         let found = self.with_own_stack(Purpose::RequestOnly, async |session, stack| {
-            configuration::fetch_outputs(session, stack, name, prints_secrets).await
+            stack_outputs::fetch_outputs(session, stack, name, prints_secrets).await
         });
         let mut found = match found.await? {
             Some(found) => found,
@@ -123,8 +125,8 @@ impl Tofu<'_> {
         if name.is_none() && !json && found.iter().all(outputs::is_null) {
             return print(text::NO_OUTPUTS);
         }
-        let text = configuration::format_outputs(&found, name, output.raw, json)?;
-        configuration::print_outputs(&text)
+        let text = stack_outputs::format_outputs(&found, name, output.raw, json)?;
+        stack_outputs::print_outputs(&text)
     }
 
     pub(super) async fn workspace(&self, command: &Workspace) -> Outcome {

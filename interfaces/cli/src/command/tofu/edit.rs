@@ -5,7 +5,7 @@ use anneal_tf_compatible_cli::command::{Edit, EditAction};
 use anneal_tf_modules::address::InstanceAddress;
 
 use super::{Tofu, print};
-use crate::command::plan::Edited;
+use crate::command::plan::edit::Edited;
 use crate::exit::Outcome;
 
 pub(super) async fn run(tofu: &Tofu<'_>, mut edit: Edit) -> Outcome {

@@ -13,12 +13,12 @@ use tokio::task::block_in_place;
 
 use super::{Tofu, print};
 use crate::client_error::failure;
-use crate::command::configuration;
-use crate::command::plan::show;
 use crate::command::stack::tfstate::conversion_failure;
 use crate::embedded::Purpose;
 use crate::exit::{FAILURE, Failure, Outcome};
 use crate::output::{self, Out};
+use crate::plan::show;
+use crate::select::configuration;
 
 pub(super) async fn run(tofu: &Tofu<'_>, command: Inspect) -> Outcome {
     match command {

@@ -20,11 +20,12 @@ use clap::CommandFactory as _;
 
 pub(crate) use self::stream::start_stream;
 use super::Cli;
-use super::configuration::{self, Variables};
 use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{FAILURE, Failure, Outcome};
+use crate::flags::terraform::Variables;
 use crate::output::{self, Out};
+use crate::select::configuration;
 
 /// A compatible command that runs in the directory of the root module.
 pub(super) struct Tofu<'a> {

@@ -11,11 +11,11 @@ use anneal_template::{Hot, Limits};
 use tokio::runtime::Handle;
 
 use crate::cli::{OutputFormat, TemplateInputs};
-use crate::command::target::default_stack_name;
 use crate::context::CliContext;
 use crate::exit::{FAILURE, Failure, Outcome};
 use crate::output::problems::{show, summarize_with_source, unlisted};
 use crate::output::{Out, json, text};
+use crate::select::stack_name::default_stack_name;
 use crate::submission::TemplateBundle;
 
 pub(super) fn validate(ctx: &CliContext, file: &Path, inputs: &TemplateInputs) -> Outcome {

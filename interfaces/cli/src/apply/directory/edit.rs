@@ -1,0 +1,49 @@
+//! Applies a plan that only edits the state of a Terraform configuration.
+
+use anneal_client::{Goal, RequestId, v1};
+use anneal_tf_workdir::origin::Stage;
+
+use super::staleness;
+use crate::cli::WaitMode;
+use crate::context::{CliContext, Session};
+use crate::exit::Outcome;
+use crate::follow::{CommittedChange, wait_quietly};
+use crate::plan::directory::change::Change;
+use crate::plan::directory::{diagnostics, guard, running};
+
+/// Returns `None` if the plan has become stale, unless this is the last attempt.
+pub(crate) async fn try_edit(
+    ctx: &CliContext,
+    session: &Session,
+    change: &Change,
+    is_dry_run: bool,
+    is_last: bool,
+) -> Outcome<Option<Vec<v1::PreviewResource>>> {
+    let request = &change.request;
+    let plan = running::plan(session, request).await?;
+    if is_dry_run || (plan.resources.is_empty() && !plan.summary.has_changes) {
+        return Ok(Some(plan.resources));
+    }
+    diagnostics::require_applicable(&plan)?;
+    diagnostics::warnings(&plan);
+    let (client, stage) = (Some(&session.client), Stage::before_apply(&plan.summary));
+    guard::check(client, change.source(), &request.header, stage).await?;
+    let (stack, request_id) = (&request.stack(), RequestId::fresh());
+    let reply = (session.client).apply_configuration(&request_id, request, &plan);
+    let reply = match session.unless_interrupted(reply).await? {
+        Ok(reply) => reply,
+        Err(error) => {
+            return match staleness(&error, stack) {
+                Some(_) if !is_last => Ok(None),
+                failure => Err(failure.unwrap_or_else(|| diagnostics::rejection(error))),
+            };
+        }
+    };
+    let mut change = CommittedChange::submitted(stack, &reply);
+    change.refresh_external = false;
+    let revision = reply.revision;
+    let goal = Goal::Converged { revision };
+    session.start_executing();
+    wait_quietly(ctx, session, change, goal, WaitMode::Unlimited).await?;
+    Ok(Some(plan.resources))
+}

@@ -1,0 +1,141 @@
+//! `anneal plan` on a directory of Terraform configuration files.
+
+use std::path::Path;
+
+use anneal_client::ConfigurationPlan;
+use anneal_client::v1::plan_document::Kind;
+
+use super::PlanArgs;
+use crate::cli::OutputChoice;
+#[cfg(not(feature = "server"))]
+use crate::command::no_server::stackless;
+use crate::command::review;
+use crate::context::CliContext;
+use crate::embedded::{Embedded, Purpose};
+use crate::exit::{Failure, Outcome};
+use crate::place::absolute;
+use crate::plan::directory::change::Change;
+use crate::plan::directory::diagnostics::{self, rejection};
+use crate::plan::directory::print;
+#[cfg(feature = "server")]
+use crate::plan::directory::stackless;
+use crate::plan::{cluster_id, file};
+use crate::provider_log::LogFollower;
+
+const NO_STATE_NOTE: &str = "note: this directory has no local state, so the plan starts from an \
+    empty stack\n  to plan against a cluster, pass --endpoints HOST:PORT or set ANNEAL_ENDPOINTS";
+
+impl PlanArgs {
+    /// Requests a review of the plan for the directory `path`. Returns whether the plan has changes.
+    pub(super) async fn review_directory(self, ctx: &CliContext, path: &Path) -> Outcome<bool> {
+        let change = Change::load(ctx, path, &self.change, &self.configuration)?;
+        self.review_change(ctx, change).await
+    }
+
+    pub(super) async fn review_change(self, ctx: &CliContext, mut change: Change) -> Outcome<bool> {
+        if !ctx.has_endpoints() || ctx.output_choice() == OutputChoice::TerraformJson {
+            let problem = "--request-review needs --endpoints, and cannot be combined with -o \
+                           terraform-json";
+            return Err(Failure::Usage(problem.into()));
+        }
+        let session = ctx.open(Purpose::RequestOnly).await?;
+        let outcome = async {
+            change.select_stack(&session, true).await?;
+            change.refuse_duplicates()?;
+            if change.precondition.imports_nothing() {
+                let plan = change.plan(&session).await?;
+                change.check_empty_import(&session.client, &plan).await?;
+            }
+            let saved = change.saved(String::new(), &ConfigurationPlan::default());
+            let mut message = saved.review_request(change.request.credentials.clone());
+            let base_revision = change.stack_exists.into();
+            print::creation(ctx, &change.request, base_revision);
+            if !saved.ephemeral_variables.is_empty() {
+                let settings = change.request.header.configuration.take();
+                message.unstored_variables = settings.unwrap_or_default().variables;
+            }
+            review::request(ctx, &session, message, self.expiry, rejection).await
+        }
+        .await;
+        session.close().await;
+        outcome
+    }
+
+    /// Prints the plan for `directory`, and saves the plan if requested. Returns whether the plan
+    /// has changes.
+    pub(super) async fn plan_directory(self, ctx: &CliContext, directory: &Path) -> Outcome<bool> {
+        let out = self.out.as_deref();
+        out.map_or(Ok(()), file::check_destination)?;
+        let destination = out.map(absolute).transpose()?;
+        let mut change = Change::load(ctx, directory, &self.change, &self.configuration)?;
+        if let Some(setting) = change.encryption.filter(|_| out.is_some()) {
+            return Err(Failure::with_hint(
+                format!("{setting} asks for encryption, but Anneal saves plans in plain text"),
+                format!(
+                    "no plan was saved; to keep the plan in a cluster, pass --request-review \
+                     instead of --out\n  to accept a file that contains secrets, remove `plan` from {setting}"
+                ),
+            ));
+        }
+        if let Some(settings) = change
+            .request
+            .header
+            .configuration
+            .as_mut()
+            .filter(|_| out.is_some())
+        {
+            settings.extra_documents = vec![Kind::ShowJson.into(), Kind::Messages.into()];
+        }
+        change.files.request_with_plans(&mut change.request);
+        let plan = if ctx.has_endpoints() || Embedded::exists() || destination.is_some() {
+            plan_on_member(ctx, &mut change, destination.as_deref()).await?
+        } else {
+            change.consult_backend(None).await?;
+            let log = LogFollower::start(None, &change.request.stack()).await;
+            let plan = stackless::plan(ctx, &change.request);
+            if let Some(log) = log {
+                log.finish().await;
+            }
+            let plan = plan?;
+            if change.request.terraform_state.is_none() && ctx.compatible.is_none() {
+                crate::output::note(NO_STATE_NOTE);
+            }
+            plan
+        };
+        let printed = print::plan(ctx, &change, &plan).and_then(|()| match out {
+            Some(path) if ctx.output_choice() == OutputChoice::Table => {
+                super::print_saved(ctx, &change.request.stack(), path)
+            }
+            _ => Ok(()),
+        });
+        match printed {
+            // A `Failure` with exit code 0 means a closed pipe, as in `anneal plan | head`. Ignore
+            // that failure, so that `--detailed-exitcode` can still report changes with code 2.
+            Err(failure) if failure.code() != 0 => Err(failure),
+            _ => Ok(plan.summary.has_changes),
+        }
+    }
+}
+
+async fn plan_on_member(
+    ctx: &CliContext,
+    change: &mut Change,
+    destination: Option<&Path>,
+) -> Outcome<ConfigurationPlan> {
+    let session = ctx.open_or_create(Purpose::ReadObjects).await?;
+    let outcome = async {
+        change.select_stack(&session, destination.is_some()).await?;
+        destination.map_or(Ok(()), |_| change.refuse_other_place())?;
+        let plan = change.plan(&session).await?;
+        change.files.write(&change.request, plan.files.clone())?;
+        if let Some(path) = destination {
+            diagnostics::require_applicable(&plan)?;
+            change.check_empty_import(&session.client, &plan).await?;
+            file::write(path, &change.saved(cluster_id(&session).await?, &plan))?;
+        }
+        Ok(plan)
+    }
+    .await;
+    session.close().await;
+    outcome
+}

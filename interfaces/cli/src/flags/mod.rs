@@ -1,0 +1,5 @@
+//! The flags that describe a change, which the commands that plan or apply share.
+
+pub(crate) mod change;
+pub(crate) mod credentials;
+pub(crate) mod terraform;

@@ -1,0 +1,11 @@
+//! Plans a directory of Terraform configuration files.
+
+pub(crate) mod change;
+pub(crate) mod diagnostics;
+pub(crate) mod guard;
+pub(crate) mod print;
+pub(crate) mod returned;
+pub(crate) mod reviewed;
+pub(crate) mod running;
+#[cfg(feature = "server")]
+pub(crate) mod stackless;

@@ -1,0 +1,139 @@
+//! Brings the files that a run has written on a cluster back to the checkout.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::SystemTime;
+
+use anneal_client::{Client, ConfigurationPlan, ConfigurationRequest, Error, v1};
+use anneal_tf_workdir::checkout::Checkout;
+use bytes::Bytes;
+
+use crate::client_error::failure;
+use crate::exit::{Failure, Outcome};
+use crate::output;
+
+/// Does nothing by default, as with local state, where a run writes its files in place.
+#[derive(Default)]
+pub(crate) struct ReturnedFiles {
+    checkout: Option<RefCell<Checkout>>,
+    /// Whether the configuration has blocks that write files.
+    writes_files: bool,
+}
+
+impl ReturnedFiles {
+    /// `root` is the directory of the root module.
+    pub(crate) fn new(root: &Path, uploaded_at: SystemTime, writes_files: bool) -> Self {
+        Self {
+            checkout: Some(RefCell::new(Checkout::new(root, uploaded_at))),
+            writes_files,
+        }
+    }
+
+    /// Makes the plans of `request` return the archives that they write.
+    pub(crate) fn request_with_plans(&self, request: &mut ConfigurationRequest) {
+        if let Some(settings) =
+            (request.header.configuration.as_mut()).filter(|_| self.writes_files)
+        {
+            settings.push_extra_documents(v1::plan_document::Kind::Files);
+        }
+    }
+
+    pub(crate) fn write(
+        &self,
+        request: &ConfigurationRequest,
+        files: v1::GeneratedFilesReply,
+    ) -> Outcome {
+        let Some((checkout, settings)) = self
+            .checkout
+            .as_ref()
+            .zip(request.header.configuration.as_ref())
+        else {
+            return Ok(());
+        };
+        let uploaded = |name: &Path| {
+            let mut files = request.files.iter();
+            files
+                .find(|file| Path::new(&file.name) == name)
+                .map(|file| &*file.data)
+        };
+        let warnings = (checkout.borrow_mut()).write(files, Path::new(&settings.root), uploaded);
+        (warnings.map_err(Failure::new)?.iter()).for_each(|warning| output::warn(warning));
+        Ok(())
+    }
+
+    /// Returns the files whose resources `plan` deletes or replaces. Call this before the apply.
+    pub(crate) async fn deleted_by(
+        &self,
+        client: &Client,
+        request: &ConfigurationRequest,
+        plan: &ConfigurationPlan,
+    ) -> Outcome<Vec<v1::GeneratedFile>> {
+        let deleted = plan.resources.iter().filter(|it| {
+            matches!(&*it.r#type, "local_file" | "local_sensitive_file")
+                && matches!(&*it.action, "delete" | "replace")
+        });
+        let deleted = BTreeSet::from_iter(deleted.map(|it| &it.name));
+        if deleted.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut files = self.read(client, request).await?.unwrap_or_default().files;
+        files.retain(|file| deleted.contains(&file.resource));
+        Ok(files)
+    }
+
+    /// Writes the files of the stack that `request` has changed, and removes those of `deleted` that
+    /// the stack no longer has.
+    pub(crate) async fn update(
+        &self,
+        client: &Client,
+        request: &ConfigurationRequest,
+        mut deleted: Vec<v1::GeneratedFile>,
+    ) -> Outcome {
+        if !self.writes_files && deleted.is_empty() {
+            return Ok(());
+        }
+        let Some((files, checkout)) = self
+            .read(client, request)
+            .await?
+            .zip(self.checkout.as_ref())
+        else {
+            return Ok(());
+        };
+        let current = files.files.iter().map(|file| &file.path);
+        let current = BTreeSet::from_iter(current.chain(&files.unavailable));
+        deleted.retain(|file| !current.contains(&file.path));
+        (deleted
+            .iter()
+            .try_for_each(|file| checkout.borrow().remove(file)))
+        .map_err(Failure::new)?;
+        self.write(request, files)
+    }
+
+    /// Returns `None` with local state, or if the cluster does not return files.
+    async fn read(
+        &self,
+        client: &Client,
+        request: &ConfigurationRequest,
+    ) -> Outcome<Option<v1::GeneratedFilesReply>> {
+        let Some(checkout) = &self.checkout else {
+            return Ok(None);
+        };
+        let known = Vec::from_iter(
+            checkout
+                .borrow()
+                .known_digests()
+                .map(Bytes::copy_from_slice),
+        );
+        match client.generated_files(&request.stack(), known).await {
+            Ok(files) => Ok(Some(files)),
+            Err(Error::NotFound(_)) => Ok(Some(v1::GeneratedFilesReply::default())),
+            Err(error @ Error::Unavailable(_)) => Err(failure(error)),
+            // A cluster of an earlier release has never returned files.
+            Err(error) => {
+                output::warn(&format!("the generated files stay on the cluster: {error}"));
+                Ok(None)
+            }
+        }
+    }
+}

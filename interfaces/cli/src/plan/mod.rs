@@ -1,0 +1,22 @@
+//! Builds the request for a selected target, and computes, prints and saves its plan.
+//!
+//! This module changes no stack, and must not depend on applying or on any command.
+
+pub(crate) mod args;
+pub(crate) mod computed;
+pub(crate) mod directory;
+pub(crate) mod edited_deletes;
+pub(crate) mod file;
+mod local_state;
+pub(crate) mod open;
+pub(crate) mod protection;
+pub(crate) mod request;
+pub(crate) mod show;
+
+use crate::client_error::failure;
+use crate::context::Session;
+use crate::exit::Outcome;
+
+pub(crate) async fn cluster_id(session: &Session) -> Outcome<String> {
+    session.client.cluster_id().await.map_err(failure)
+}
