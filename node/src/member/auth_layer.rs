@@ -12,9 +12,10 @@ use std::{
 };
 
 use anneal_api::access::{
-    caller::{AUTHORIZATION, Authenticator, BEARER, CallCredentials, Caller, FORWARDED_CREDENTIAL},
+    caller::{AUTHORIZATION, Authenticator, CallCredentials, Caller, FORWARDED_CREDENTIAL},
     calls::{RequiredAccess, required_access},
     connection_info::ConnectionInfo,
+    credentials::BEARER,
     cross_origin::{self, RequestTrust},
     external_user::{self, ExternalUser, Identities},
     permit::Permit,
@@ -38,7 +39,6 @@ use tonic::{
 use tower::{Layer, Service};
 
 use super::{
-    browser::SignedIn,
     connections::{ConnectionLimitReached, Connections, OpenCall},
     misdirected,
     sign_on::SignOn,
@@ -360,3 +360,8 @@ impl HttpBody for TrackedBody {
         self.body.size_hint()
     }
 }
+
+/// Request extension that marks a request as belonging to a valid session. Other websites cannot
+/// forge such a request.
+#[derive(Clone, Copy)]
+pub(super) struct SignedIn;

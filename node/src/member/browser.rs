@@ -8,8 +8,9 @@
 use std::sync::Arc;
 
 use anneal_api::access::{
-    caller::{AUTHORIZATION, Authenticator, BEARER, CallCredentials},
+    caller::{AUTHORIZATION, Authenticator, CallCredentials},
     connection_info::ConnectionInfo,
+    credentials::BEARER,
     sessions::{SESSION_LIFETIME, Sessions},
 };
 use anneal_oidc::{Error, PendingLogin, Session};
@@ -26,18 +27,13 @@ use axum::{
 use serde::Deserialize;
 use tonic::body::Body;
 
-use super::auth_layer::AuthLayer;
+use super::auth_layer::{AuthLayer, SignedIn};
 
 const SESSION_PATH: &str = "/ui/session";
 const SIGN_ON_PATH: &str = "/ui/sign-on";
 /// A browser's session secret is split between a cookie and this header, which carries the second
 /// half.
 const SESSION_KEY_HEADER: &str = "x-anneal-key";
-
-/// Request extension that marks a request as belonging to a valid session. Other websites cannot
-/// forge such a request.
-#[derive(Clone, Copy)]
-pub(super) struct SignedIn;
 
 /// The credential that a browser submits to sign in.
 #[derive(Deserialize)]

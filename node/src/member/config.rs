@@ -1,6 +1,6 @@
 //! Member configuration and its defaults.
 
-use std::{net::ToSocketAddrs, path::PathBuf, sync::Arc, time::Duration};
+use std::{fmt, net::ToSocketAddrs, path::PathBuf, sync::Arc, time::Duration};
 
 use anneal_api::access::{external_user::Identities, oidc};
 use anneal_runtime::{
@@ -15,7 +15,7 @@ use anneal_store::{
 };
 use tokio::sync::SetOnce;
 
-use super::{KeySource, MemberError};
+use super::MemberError;
 
 /// Default number of concurrent actions per engine. Most actions spend their time waiting on
 /// external systems.
@@ -156,25 +156,6 @@ impl Config {
     }
 }
 
-/// Validates a configuration without opening the data directory or binding the port.
-///
-/// Reads the certificates and the encryption key, and checks that the member would not expose a
-/// plaintext listener.
-///
-/// # Errors
-///
-/// Returns the error with which the member would fail to start.
-pub async fn check(config: &Config) -> Result<(), MemberError> {
-    anneal_provider::choose_tls();
-    read_tls(config)?;
-    check_exposure(config)?;
-    super::formation::check(config)?;
-    if let Some(key) = &config.encryption {
-        super::encryption::read_keys(key).await?;
-    }
-    Ok(())
-}
-
 /// Loads the configured TLS certificates, if any.
 pub(super) fn read_tls(config: &Config) -> Result<Option<Tls>, MemberError> {
     let files = config.tls.clone();
@@ -218,6 +199,28 @@ pub(super) fn advertised(config: &Config, listen_address: &str) -> String {
         );
     }
     listen_address.to_owned()
+}
+
+/// Where to read the master keys from. The source lists one key per line. The first key is used for
+/// encryption, and any key can be used for decryption.
+#[derive(Clone)]
+pub enum KeySource {
+    /// A file, which is reloaded when it changes.
+    File(PathBuf),
+    /// The standard output of a shell command.
+    Command(String),
+    /// The keys, given directly as a string.
+    Text(String),
+}
+
+impl fmt::Debug for KeySource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(path) => f.debug_tuple("File").field(path).finish(),
+            Self::Command(command) => f.debug_tuple("Command").field(command).finish(),
+            Self::Text(_) => f.write_str("Text(…)"),
+        }
+    }
 }
 
 #[cfg(test)]

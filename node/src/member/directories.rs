@@ -3,21 +3,19 @@
 use std::{io, sync::Arc, time::Duration};
 
 use anneal_changes::configuration::StoredStacks;
-use anneal_provider::default_host_dir;
 use anneal_statemachine::{
     event::{Event, EventKind},
     id::StackId,
     message::Message,
 };
 use anneal_store::replica::Replica;
-use anneal_tf_service::WorkingDirectories;
 use tokio::{
     task::spawn_blocking,
     time::{sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
 
-use super::stack_files::StackFiles;
+use super::stack_files::{StackFiles, directories};
 
 /// Minimum time between two cleanups, each of which lists all working directories.
 const MIN_CLEANUP_INTERVAL: Duration = Duration::from_secs(2);
@@ -27,10 +25,6 @@ const MAX_CLEANUP_INTERVAL: Duration = Duration::from_secs(600);
 /// Number of events to read at a time when deciding whether to remove a deleted stack's working
 /// directory.
 const PAGE_EVENTS: usize = 1024;
-
-pub(super) fn directories(replica: &Replica) -> WorkingDirectories {
-    WorkingDirectories::new(&default_host_dir(), &replica.addressee().cluster_id)
-}
 
 /// Spawns a task that periodically removes the working directories of destroyed stacks, and stores
 /// those that the file store lacks. The task ends when `stop` is cancelled.

@@ -4,11 +4,13 @@
 //! engines on the host use separate data keys, stored in a per-member file in the host directory.
 //! This module knows nothing about the data that the keys protect.
 
+pub(super) mod key;
+mod key_command;
+
 use std::{
-    fmt,
     fs::{DirBuilder, Metadata},
     os::unix::fs::{DirBuilderExt, MetadataExt},
-    path::{Path, PathBuf},
+    path::Path,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -19,35 +21,14 @@ use anneal_provider::default_host_dir;
 use anneal_seal::{KeyError as SealError, Master, Seals};
 use tokio::{fs::File, io::AsyncReadExt, sync::Mutex};
 
-use super::{Config, key_command};
+use super::Config;
+use super::config::KeySource;
 
 /// Maximum number of bytes read from a key file or key command, far more than any key list needs.
 pub(super) const MAX_KEY_BYTES: u64 = 64 << 10;
 /// The options that supply a key, for use in error messages.
 const KEY_OPTIONS: &str =
     "--encryption-key-file, --encryption-key-command or the variable ANNEAL_ENCRYPTION_KEY";
-
-/// Where to read the master keys from. The source lists one key per line. The first key is used for
-/// encryption, and any key can be used for decryption.
-#[derive(Clone)]
-pub enum KeySource {
-    /// A file, which is reloaded when it changes.
-    File(PathBuf),
-    /// The standard output of a shell command.
-    Command(String),
-    /// The keys, given directly as a string.
-    Text(String),
-}
-
-impl fmt::Debug for KeySource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::File(path) => f.debug_tuple("File").field(path).finish(),
-            Self::Command(command) => f.debug_tuple("Command").field(command).finish(),
-            Self::Text(_) => f.write_str("Text(…)"),
-        }
-    }
-}
 
 /// An error from loading or using an encryption key.
 #[derive(Debug, thiserror::Error)]
@@ -57,7 +38,7 @@ pub enum KeyError {
     Unfit(SealError),
     /// The backup was encrypted with a key that was not supplied.
     #[error(transparent)]
-    Backup(super::key::MissingKey),
+    Backup(key::MissingKey),
     /// The data key file cannot be read or written.
     #[error(transparent)]
     Keys(SealError),

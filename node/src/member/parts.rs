@@ -8,57 +8,26 @@ mod late_inputs;
 use std::sync::Arc;
 
 use anneal_api::{
-    access::{permit::worker_scope, revocation, sessions::Sessions},
+    access::{permit::worker_scope, revocation},
     service,
 };
 use anneal_changes::submission::{Compiler, Pool};
 use anneal_changes::{preview::plan_cascade, submitter::Submitter};
-use anneal_definition::Frontend;
 use anneal_memory::MemoryMonitor;
-use anneal_provider_core::{Registry, default_host_dir};
+use anneal_provider_core::default_host_dir;
 use anneal_runtime::{
     dispatch::AutoReviser,
     engine::{self, Part},
     execute::Runs,
-    host::Host,
     plugins, worker,
 };
-use anneal_store::{files::FilesService, replica::Replica};
+use anneal_store::files::FilesService;
 use anneal_tf_service::{Configurations, Settings};
-use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 
 use super::{
-    Config, Encryption, directories, publisher, revisions::Revisions, stack_files::StackFiles,
+    context::Context, directories, publisher, revisions::Revisions, stack_files::StackFiles,
 };
-
-/// State shared by all components of a member. Cheap to clone.
-#[derive(Clone)]
-pub struct Context {
-    /// The member's Raft replica.
-    pub replica: Replica,
-    /// The providers that execute actions.
-    pub providers: Registry,
-    /// The template language implementation, shared by all stacks.
-    pub frontend: Arc<dyn Frontend>,
-    /// The member's configuration.
-    pub config: Arc<Config>,
-    /// Keys for encrypting data at rest.
-    pub encryption: Encryption,
-    /// The identity of the machine that the member runs on.
-    pub host: Host,
-    /// The advertised `HOST:PORT`. Empty if the member has no listener.
-    pub address: String,
-    /// Member addresses of the previous cluster, if this cluster was restored or recovered.
-    pub before: Arc<[String]>,
-    /// Web UI sessions on this member.
-    pub(crate) sessions: Sessions,
-    /// Set to `true` when shutdown begins. No new action starts afterwards.
-    pub draining: watch::Sender<bool>,
-    /// Cancelled when the member shuts down.
-    pub stop: CancellationToken,
-}
 
 /// Starts all components and adds their services to `routes`.
 ///

@@ -8,6 +8,8 @@
 //!
 //! This module does not interpret the stored rows.
 
+pub(super) mod credentials;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
@@ -38,9 +40,10 @@ use anneal_store::{
 use anneal_telemetry::{clock::now_ms, totals::Totals};
 use openraft::storage::RaftLogStorage;
 
+use self::credentials::RetainedCredentials;
 use super::{
-    Config, Encryption, MemberError, config, credentials::RetainedCredentials, identity::FOUNDER,
-    key::open_keys, open_files,
+    Config, Encryption, MemberError, config, encryption::key::open_keys, identity::FOUNDER,
+    open_files,
 };
 
 /// Minimum gap between the last known log index and the first index of the new cluster. A random

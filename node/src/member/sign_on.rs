@@ -5,9 +5,7 @@
 use std::sync::Arc;
 
 use anneal_api::access::{
-    caller::{AUTHORIZATION, BEARER},
-    oidc::to_status,
-    token::HEAT_HEADER,
+    caller::AUTHORIZATION, credentials::BEARER, oidc::to_status, token::HEAT_HEADER,
 };
 use anneal_oidc::{Error, LoginClient, Session, Verifier, is_oidc_token};
 use anneal_proto::v1::{self, sign_on_server};

@@ -8,6 +8,7 @@ use std::{
 };
 
 use anneal_changes::configuration::StoredStacks;
+use anneal_provider::default_host_dir;
 use anneal_runtime::{execute::HostFiles, lease::host_reports::report};
 use anneal_statemachine::{
     command::HostCommand,
@@ -18,8 +19,6 @@ use anneal_store::replica::Replica;
 use anneal_tf_service::{Snapshot, WorkingDirectories};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
-
-use super::directories::directories;
 
 /// How long a result waits for a quorum to store its files. Covers an election.
 const MAX_WAIT: Duration = Duration::from_secs(30);
@@ -159,4 +158,8 @@ impl HostFiles for StackFiles {
         }
         None
     }
+}
+
+pub(super) fn directories(replica: &Replica) -> WorkingDirectories {
+    WorkingDirectories::new(&default_host_dir(), &replica.addressee().cluster_id)
 }

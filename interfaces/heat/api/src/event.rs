@@ -24,7 +24,7 @@ use crate::{
     formatting::{HeatState, format_time, non_empty_or, stack_reason},
     nested::HeatStack,
     resource,
-    stack::show::into_object,
+    stack::into_object,
     uid,
 };
 

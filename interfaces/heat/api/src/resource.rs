@@ -15,7 +15,7 @@ use crate::{
     formatting::{format_time, non_empty_or, resource_reason, resource_state},
     nested::HeatStack,
     software,
-    stack::show::into_object,
+    stack::into_object,
 };
 
 /// Query parameters that filter a resource list.

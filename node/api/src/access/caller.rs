@@ -25,14 +25,15 @@ use tonic::{
 };
 
 use super::{
-    connection_info::ConnectionInfo, external_user::ExternalUser, oidc, permit::unauthenticated,
-    token,
+    connection_info::ConnectionInfo,
+    credentials::{BEARER, unauthenticated},
+    external_user::ExternalUser,
+    oidc, token,
 };
 
 const ROOT: u32 = 0;
 /// Header that carries a bearer token.
 pub const AUTHORIZATION: &str = "authorization";
-pub const BEARER: &str = "Bearer ";
 /// Header that a member sets when forwarding a request, to identify the original caller's
 /// credential. The value is `token ID`, `certificate DIGEST` or, for a user of an external identity
 /// service, `visitor UNTIL`, where `UNTIL` is the expiry in Unix milliseconds.

@@ -12,7 +12,10 @@ use tonic::{
     codegen::http::{HeaderMap, HeaderValue, header::AUTHORIZATION},
 };
 
-use super::{caller::BEARER, permit::unauthenticated, token};
+use super::{
+    credentials::{BEARER, unauthenticated},
+    token,
+};
 
 /// An external identity service that validates tokens, such as Keystone.
 #[async_trait]

@@ -14,7 +14,8 @@ use tonic::{Request, Status, metadata::MetadataValue};
 
 use super::{
     caller::{AuthMethod, Caller},
-    permit::{Permit, unauthenticated},
+    credentials::unauthenticated,
+    permit::Permit,
 };
 
 /// Header in which a member forwards the encoded [`Identity`] of its caller to the leader.

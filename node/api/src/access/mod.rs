@@ -12,6 +12,7 @@
 pub mod caller;
 pub mod calls;
 pub mod connection_info;
+pub mod credentials;
 pub mod cross_origin;
 pub(crate) mod disclosure;
 pub mod external_user;

@@ -7,7 +7,7 @@ pub use anneal_oidc::{Config, Error};
 use anneal_statemachine::access::{Grant, Role};
 use tonic::{Code, Status};
 
-use super::permit::unauthenticated;
+use super::credentials::unauthenticated;
 use crate::status::status;
 
 /// Reads the file that lists the trusted issuers and their rules.

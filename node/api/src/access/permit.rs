@@ -8,7 +8,10 @@ use anneal_store::attribution;
 use anneal_worker::scope::WorkerScope;
 use tonic::{Code, Extensions, Request, Status};
 
-use super::{caller::Caller, calls::RequiredAccess, request_scope::RequestScope};
+use super::{
+    caller::Caller, calls::RequiredAccess, credentials::unauthenticated,
+    request_scope::RequestScope,
+};
 use crate::status::status;
 
 /// Validates a namespace name. An empty name resolves to the default namespace.
@@ -182,11 +185,6 @@ pub fn worker_scope(extensions: &Extensions, requested: &str) -> Result<WorkerSc
             Some(namespace),
         ))
     }
-}
-
-/// Creates an `Unauthenticated` status.
-pub(crate) fn unauthenticated(reason: &str) -> Status {
-    status(Code::Unauthenticated, "not_authenticated", reason)
 }
 
 /// Creates a `PermissionDenied` status.

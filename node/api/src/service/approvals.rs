@@ -14,7 +14,7 @@ use anneal_telemetry::alarms::{APPROVAL_REQUIRED, STATE_LOCK_LEFT, STATE_NOT_PUB
 use tonic::Status;
 
 use super::{
-    Api, coded::coded, page_token, resource::is_secret_id, reviews::Unplanned, stacks::parse_target,
+    Api, coded::coded, page_token, resource::is_secret_id, reviews::Unplanned, target::parse_target,
 };
 use crate::{
     access::{disclosure::Disclosure, permit::Permit},

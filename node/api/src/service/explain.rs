@@ -10,7 +10,7 @@ use anneal_statemachine::{
     StateMachine,
     id::{InstanceId, ResourceId, RetrySubject, StackId, Text},
     message::Message,
-    outcome::{Rejection, WaitReason},
+    outcome::WaitReason,
     view::{Phase, ResourceView, SyncStatus},
 };
 use anneal_store::replica::{Replica, Rows};
@@ -23,13 +23,13 @@ use super::{
         resource_sync,
     },
     stack::reason::{MAX_RESOURCES_SCANNED, approvals_pending, sample_resources, status_reason},
-    stacks::stack_not_found,
+    target::{resource_not_found, stack_not_found},
     wait::{
         follows_error, format_resource_wait, instance_wait, is_blocked, replaced_instance,
         resource_wait, wait_message,
     },
 };
-use crate::status::{storage_error_status, to_status};
+use crate::status::storage_error_status;
 
 /// Maximum number of resources listed in an explanation.
 const MAX_BLOCKERS: usize = 10;
@@ -256,11 +256,6 @@ impl Explainer<'_> {
         }
         entries
     }
-}
-
-pub(crate) fn resource_not_found(name: &str) -> Status {
-    let name = name.into();
-    to_status(Rejection::ResourceNotFound { name }.into())
 }
 
 fn explain_stack(state: &StateMachine, stack: StackId, now_ms: u64) -> Option<PartialExplanation> {

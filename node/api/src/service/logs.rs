@@ -29,9 +29,9 @@ use tonic::{Code, Request, Response, Status};
 
 use super::{
     Api,
-    explain::resource_not_found,
     forward::{call_member, is_forwarded},
     object::{HostMember, ResourceObject},
+    target::resource_not_found,
 };
 use crate::{
     access::disclosure::{Disclosure, authorize_read},

@@ -20,14 +20,11 @@ use tonic::{Response, Status};
 use uuid::Uuid;
 
 use super::{
-    Api,
-    explain::resource_not_found,
-    nested_mark,
+    Api, nested_mark,
     reviews::Unplanned,
     stack::deleted_stack_to_proto,
     stack_gate::Restart,
-    stacks::{parse_target, with_author},
-    submissions::change_reply,
+    target::{change_reply, parse_target, resource_not_found, with_author},
 };
 use crate::{access::permit::Permit, status::to_status};
 

@@ -6,7 +6,7 @@ use futures_util::Stream;
 use tokio::time::sleep;
 use tonic::Status;
 
-use super::{Api, stacks::stack_not_found};
+use super::{Api, target::stack_not_found};
 
 /// Returns a stream that yields the current overview immediately, and a new overview after each
 /// change.

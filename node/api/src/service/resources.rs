@@ -22,7 +22,8 @@ use super::{
     resource::{ResourceDetail, ResourceSnapshot, snapshot_resource},
     restart,
     reviews::Unplanned,
-    stacks::{on_leader, parse_target},
+    stacks::on_leader,
+    target::parse_target,
 };
 use crate::{
     access::{

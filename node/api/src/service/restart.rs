@@ -12,10 +12,10 @@ use tonic::{Code, Request, Response, Status};
 
 use super::{
     Api,
-    explain::resource_not_found,
     forward::{call_member_without_timeout, is_forwarded},
     logs::mask_message,
     object::ResourceObject,
+    target::resource_not_found,
 };
 use crate::{
     access::permit::authorize,

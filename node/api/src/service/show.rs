@@ -12,13 +12,12 @@ use tonic::Status;
 
 use super::{
     Api,
-    explain::resource_not_found,
     object::ResourceObject,
     operations,
     outputs::last_output,
     resource::{self, ResourceDetail, ResourceSnapshot, pending_resource},
     stack::{self, complete, parameters},
-    stacks::stack_not_found,
+    target::{resource_not_found, stack_not_found},
 };
 use crate::{
     access::disclosure::Disclosure,

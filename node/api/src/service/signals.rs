@@ -25,11 +25,11 @@ use tonic::{Code, Request, Response, Status};
 use super::{
     Api,
     deployments::add_agent_metadata,
-    explain::resource_not_found,
     forward::{CallRoute, route_call},
     reads::{begin_read, retry_if_stack_changed},
     stack_gate::Restart,
-    stacks::{on_leader, parse_target},
+    stacks::on_leader,
+    target::{parse_target, resource_not_found},
 };
 use crate::{
     access::{
@@ -384,7 +384,7 @@ impl Api {
                 SignalTarget::for_instance(state, instance.id)
             }))
         });
-        let found = found.ok_or_else(|| super::stacks::stack_not_found(stack))?;
+        let found = found.ok_or_else(|| super::target::stack_not_found(stack))?;
         let found = found.ok_or_else(|| resource_not_found(name))?;
         found.ok_or_else(|| {
             let text = format!("cannot signal resource {name}: it has not been created yet");

@@ -15,7 +15,7 @@ use anneal_statemachine::{
 };
 use tonic::{Response, Status};
 
-use super::{Api, submissions::change_reply};
+use super::{Api, target::change_reply};
 use crate::status::to_status;
 
 /// What a request does to a stack whose work has been stopped.

@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 
-use anneal_changes::submission::{StackReader as _, SubmitError, author, namespace, request_id};
+use anneal_changes::submission::{StackReader as _, SubmitError, namespace};
 use anneal_changes::submitter::{ChangeContext, RollbackTarget};
 use anneal_proto::v1::{self, stacks_client::StacksClient, stacks_server::Stacks};
 use anneal_statemachine::{
@@ -21,7 +21,8 @@ use super::{
     reads::{begin_read, retry_if_stack_changed},
     reviews::Unplanned,
     stack_gate::Restart,
-    submissions::{change_reply, find_stored_files},
+    submissions::find_stored_files,
+    target::{change_reply, parse_target, stack_not_found, with_author},
 };
 use crate::{
     access::{
@@ -33,33 +34,10 @@ use crate::{
 
 pub(crate) type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// Parses the request id, target stack and base revision of a change request.
-pub(crate) fn parse_target(
-    request: &str,
-    given_namespace: &str,
-    name: &str,
-    base: Option<u64>,
-) -> Result<ChangeContext, Status> {
-    Ok(ChangeContext {
-        request: request_id(request).map_err(to_status)?,
-        namespace: namespace(given_namespace).map_err(to_status)?.to_owned(),
-        name: name.to_owned(),
-        base: base.map(Revision),
-        by: None,
-        credentials: None,
-    })
-}
-
 /// Parses the request id, target stack and author of a `StackVerbRequest`.
 fn parse_verb_target(message: &v1::StackVerbRequest) -> Result<ChangeContext, Status> {
     let target = parse_target(&message.request_id, &message.namespace, &message.name, None)?;
     with_author(&message.by, target)
-}
-
-/// Adds the author to a change request. The author is recorded in any resulting revision.
-pub(crate) fn with_author(by: &str, target: ChangeContext) -> Result<ChangeContext, Status> {
-    let by = author(by).map_err(to_status)?;
-    Ok(ChangeContext { by, ..target })
 }
 
 impl Api {
@@ -114,11 +92,6 @@ impl Api {
         let outcome = self.submitter.change(&target, change).await;
         self.start_work(outcome)
     }
-}
-
-pub(crate) fn stack_not_found(name: &str) -> Status {
-    let name = name.into();
-    to_status(anneal_statemachine::outcome::Rejection::StackNotFound { name }.into())
 }
 
 /// Authorizes a request. On the leader, the macro evaluates to the request's message. On any other

@@ -417,13 +417,3 @@ pub(super) fn submit_reply(outcome: SubmitOutcome) -> v1::SubmitReply {
         warnings: outcome.warnings,
     }
 }
-
-/// Builds the response to a stack change that does not upload a template.
-pub(crate) fn change_reply(outcome: SubmitOutcome) -> Response<v1::ChangeReply> {
-    Response::new(v1::ChangeReply {
-        stack_id: outcome.stack.0,
-        revision: outcome.revision.0,
-        changed: outcome.changed,
-        index: outcome.index,
-    })
-}

@@ -23,10 +23,10 @@ use tonic::{Code, Status};
 
 use super::{
     Api,
-    events::{StackNames, event_to_proto},
+    event_message::{StackNames, event_to_proto},
     reads::{begin_read, outage_status},
     stack::{complete, deleted_stack_stub, snapshot_stack},
-    stacks::stack_not_found,
+    target::stack_not_found,
 };
 use crate::{
     access::disclosure::Disclosure,

@@ -23,11 +23,11 @@ mod write_lock;
 pub(crate) use calls::{decode_record, read_record, remove_unneeded};
 pub(crate) use launch::{launch_main, supervisor_main};
 pub(crate) use layout::{SupervisorDir, connect_supervisor};
+pub use message::Lifetime;
+pub(crate) use message::{ACKNOWLEDGE, AWAIT, BLOCKED, END, OUTCOME, START, STOP_CALL, TAKE_LOG};
 pub(crate) use orphan::watch_main;
 pub(crate) use output::UnreadLog;
-pub use plugin::Lifetime;
 pub(crate) use process::{PluginProcess, command, socket_dir_descriptor, start_main};
-pub(crate) use serve::{ACKNOWLEDGE, AWAIT, BLOCKED, END, OUTCOME, START, STOP_CALL, TAKE_LOG};
 pub use start_error::{StartError, StartProblem};
 
 /// The hidden subcommand that spawns a supervisor and then exits.

@@ -9,7 +9,7 @@ use crate::{
     call::{ApiResult, Call, JsonObject, wrapped_response},
     failure::ApiError,
     formatting::format_time,
-    stack::{show::into_object, submission::SubmitMode},
+    stack::{into_object, submission::SubmitMode},
 };
 
 const ENTITY_NAME: &str = "Software Config";

@@ -18,7 +18,8 @@ use crate::{
     failure::ApiError,
     nested::HeatStack,
     stack::{
-        list::{HIDDEN_TAG, fetch_all_stacks},
+        HIDDEN_TAG,
+        list::fetch_all_stacks,
         submission::{Submission, SubmitMode},
     },
     uid::{UuidCodec, path_id},
@@ -186,7 +187,7 @@ async fn submit_standalone(
             None => mode = SubmitMode::Patch,
         }
     }
-    let body = crate::stack::show::into_object(body);
+    let body = crate::stack::into_object(body);
     let mut submission = Submission::from_body(call, body, name, mode)?;
     // A client may report a software deployment as failed, and later as complete. The stack must
     // not halt on the failure, so that the later report can still take effect.

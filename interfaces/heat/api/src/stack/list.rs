@@ -6,15 +6,13 @@ use anneal_proto::v1;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 
-use super::{show::render_summary, snapshot};
+use super::{HIDDEN_TAG, show::render_summary, snapshot};
 use crate::{
     call::{ApiResult, Call, json_response, wrapped_response},
     failure::ApiError,
     nested::HeatStack,
 };
 
-/// Stacks with this tag are listed only if the request sets `show_hidden`.
-pub(crate) const HIDDEN_TAG: &str = "hidden";
 /// Query parameters that filter a stack list.
 const FILTERS: [&str; 5] = ["id", "name", "status", "action", "owner_id"];
 

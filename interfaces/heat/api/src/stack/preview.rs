@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 
 use super::{
     change::stack_name,
-    show::{into_object, render_details},
+    into_object,
+    show::render_details,
     submission::{Submission, SubmitMode},
 };
 use crate::{

@@ -11,8 +11,8 @@ use anneal_proto::v1;
 use serde_json::{Value, json};
 
 use super::{
-    list::HIDDEN_TAG,
-    show::{into_object, status_reason},
+    HIDDEN_TAG, into_object,
+    reason::status_reason,
     source::fetch_export,
     submission::{Submission, SubmitMode},
 };

@@ -2,11 +2,11 @@
 //! and the passwords in `.netrc`.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::{fmt, fs};
 
 use anneal_provider_core::blocking::blocking;
 use anneal_provider_core::truncate;
@@ -15,7 +15,6 @@ use reqwest::Url;
 use super::config_files::{Variables, home_dir, implied_folders, path_variable};
 use super::error::Error;
 use super::platform::Platform;
-use super::settings::Token;
 
 /// Maximum length of a helper's error output that a message quotes, in bytes.
 const EXCERPT_BYTES: usize = 500;
@@ -147,6 +146,16 @@ fn machines(text: &str) -> BTreeMap<&str, BTreeMap<&str, &str>> {
         }
     }
     entries.into_iter().rev().collect()
+}
+
+/// An API token. The `Debug` output omits the secret.
+#[derive(Clone)]
+pub(super) struct Token(pub(super) String);
+
+impl fmt::Debug for Token {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Token")
+    }
 }
 
 #[cfg(test)]

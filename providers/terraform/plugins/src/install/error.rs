@@ -4,6 +4,10 @@ use std::fmt;
 use std::io;
 use std::path::Path;
 
+/// The suggested fix for a failed download.
+pub(super) const DOWNLOAD_HINT: &str = "try again, or install from a directory or mirror with \
+    `anneal provider install SOURCE --from DIR|URL`";
+
 /// A failure to find, select or install a provider. Displays as the problem followed by a suggested
 /// fix.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,7 +85,7 @@ impl Error {
 
     /// Returns `true` if a download failed and the suggested fix is to use a provider mirror.
     pub fn suggests_provider_mirror(&self) -> bool {
-        self.advice == super::fetch::DOWNLOAD_HINT
+        self.advice == DOWNLOAD_HINT
     }
 
     /// Returns `true` if a retry may succeed without operator action.

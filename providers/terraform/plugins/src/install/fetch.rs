@@ -16,9 +16,9 @@ use tokio::fs::File;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{sleep, timeout};
 
+use super::credentials::Token;
 use super::digest::hex;
-use super::error::Error;
-use super::settings::Token;
+use super::error::{DOWNLOAD_HINT, Error};
 
 /// Maximum size of a metadata document. The largest known document, a list of hundreds of versions,
 /// is 1 MB.
@@ -33,9 +33,6 @@ const REDIRECTS_MAX: usize = 10;
 const RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(1)];
 /// Maximum pause that a server can request with `Retry-After`, because a user is waiting.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
-/// The suggested fix for a failed download.
-pub(super) const DOWNLOAD_HINT: &str = "try again, or install from a directory or mirror with \
-    `anneal provider install SOURCE --from DIR|URL`";
 
 /// Parses a download URL, rejecting URLs whose content could be tampered with in transit.
 pub(super) fn parse_secure_url(text: &str) -> Result<Url, String> {

@@ -8,11 +8,12 @@ use semver::Version;
 use serde::Deserialize;
 
 use super::address::Address;
+use super::credentials::Token;
 use super::error::Error;
 use super::fetch::{document, null_as_default};
 use super::platform::Platform;
 use super::server::{Archive, ExpectedDigests, Offer};
-use super::settings::{Services, Token};
+use super::settings::Services;
 
 #[derive(Deserialize)]
 struct Index {

@@ -6,11 +6,12 @@ use semver::Version;
 use serde::Deserialize;
 
 use super::address::Address;
+use super::credentials::Token;
 use super::error::Error;
 use super::fetch::{Document, document, null_as_default, parse_secure_url};
 use super::platform::Platform;
 use super::server::{Archive, ExpectedDigests, Offer};
-use super::settings::{PROVIDERS_SERVICE, SIGNATURE_VARIABLE, Services, Token};
+use super::settings::{PROVIDERS_SERVICE, SIGNATURE_VARIABLE, Services};
 #[cfg(feature = "openpgp")]
 use super::signature::{SignatureError, verify};
 

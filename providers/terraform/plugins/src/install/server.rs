@@ -3,9 +3,10 @@
 use semver::Version;
 
 use super::address::Address;
+use super::credentials::Token;
 use super::error::Error;
 use super::platform::Platform;
-use super::settings::{InstallMethod, Services, Token};
+use super::settings::{InstallMethod, Services};
 use super::{mirror, registry};
 
 /// A provider version that a server offers.

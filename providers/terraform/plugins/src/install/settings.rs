@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fmt;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -11,7 +10,7 @@ use reqwest::Url;
 
 use super::address::{Address, parse_host};
 use super::config_files::{ConfigFiles, Variables, path_variable};
-use super::credentials::Helper;
+use super::credentials::{Helper, Token};
 use super::error::Error;
 use super::filter::ProviderFilter;
 use super::syntax::{self, Item, Value};
@@ -75,16 +74,6 @@ impl Services {
             (None, Some(helper)) => helper.token(host),
             (token, _) => Ok(token.cloned()),
         }
-    }
-}
-
-/// An API token. The `Debug` output omits the secret.
-#[derive(Clone)]
-pub(super) struct Token(pub(super) String);
-
-impl fmt::Debug for Token {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Token")
     }
 }
 

@@ -23,8 +23,7 @@ use tonic::{Request, Status};
 
 use super::call_files::CallFiles;
 use super::layout::{SupervisorDir, connect_supervisor, create_private_dir};
-use super::message::{CallRecord, KeyRequest, OutcomeResponse, State};
-use super::serve::unavailable_status;
+use super::message::{CallRecord, KeyRequest, OutcomeResponse, State, unavailable_status};
 use crate::connection::call;
 use crate::digest::digest;
 

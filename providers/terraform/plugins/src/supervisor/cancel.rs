@@ -23,9 +23,8 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tonic::Status;
 
-use super::message::CallLease;
+use super::message::{CallLease, unavailable_status};
 use super::plugin::PluginGuard;
-use super::serve::unavailable_status;
 
 /// Interval between reads of a call's lease file.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -10,6 +10,8 @@ use anneal_provider_core::CallContext;
 use bytes::Bytes;
 use prost::{Enumeration, Message};
 use serde::{Deserialize, Serialize};
+use tonic::Status;
+use tonic::metadata::MetadataValue;
 
 /// Request metadata that holds the idempotency key. The supervisor runs the call at most once per
 /// key.
@@ -25,6 +27,31 @@ pub(crate) const IS_RECORD: &str = "anneal-answer";
 /// Error metadata which indicates that the plugin is unavailable. The value is `begun` if the
 /// plugin may have received the request, and `never` otherwise.
 pub(crate) const GONE: &str = "anneal-gone";
+
+/// The method that starts the plugin if it is not already running.
+pub(crate) const START: &str = "/anneal.ProviderKeeper/Start";
+
+/// The method that returns the status of a call, given its idempotency key.
+pub(crate) const OUTCOME: &str = "/anneal.ProviderKeeper/Outcome";
+
+/// The method that waits for the call with a given idempotency key to finish, and returns its
+/// status.
+pub(crate) const AWAIT: &str = "/anneal.ProviderKeeper/Await";
+
+/// The method that acknowledges a stored response, which allows the supervisor to discard it.
+pub(crate) const ACKNOWLEDGE: &str = "/anneal.ProviderKeeper/Taken";
+
+/// The method that returns whether a change would have to wait for another supervisor.
+pub(crate) const BLOCKED: &str = "/anneal.ProviderKeeper/Blocked";
+
+/// The method that stops the call with a given idempotency key.
+pub(crate) const STOP_CALL: &str = "/anneal.ProviderKeeper/StopCall";
+
+/// The method that returns the lines which the plugin has logged since the last call, as plain text.
+pub(crate) const TAKE_LOG: &str = "/anneal.ProviderKeeper/TakeLog";
+
+/// The method that shuts the supervisor down once all running calls have finished.
+pub(crate) const END: &str = "/anneal.ProviderKeeper/End";
 
 /// Tells a supervisor when to cancel an update or a delete that another host may take over.
 #[derive(Clone, Debug)]
@@ -182,4 +209,38 @@ pub(crate) struct BlockedResponse {
     /// Whether another supervisor is changing objects of the same provider configuration.
     #[prost(bool, tag = "1")]
     pub(crate) is_blocked: bool,
+}
+
+/// Builds the error status for an unavailable plugin. `begun` is `true` if the plugin may have
+/// received the request.
+pub(super) fn unavailable_status(message: impl Into<String>, begun: bool) -> Status {
+    let mut status = Status::unavailable(message);
+    let begun = if begun { "begun" } else { "never" };
+    let begun = MetadataValue::from_static(begun);
+    status.metadata_mut().insert(GONE, begun);
+    status
+}
+
+/// The minimum and maximum time that a plugin process serves calls before a new process replaces
+/// it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lifetime {
+    /// The minimum time between restarts of a plugin. Authentication failures trigger restarts, so
+    /// this limit avoids constant restarting while the credentials remain invalid.
+    pub min: Duration,
+    /// The age at which a plugin process is restarted, even if no call has failed authentication.
+    pub max: Duration,
+}
+
+impl Default for Lifetime {
+    fn default() -> Self {
+        Self {
+            // Must be shorter than the 15 s for which the engine retries a failing action. The
+            // plugin can then restart with renewed credentials before the retries run out.
+            min: Duration::from_secs(5),
+            // A restart makes the plugin reread its credentials. 15 minutes is the shortest
+            // lifetime of the temporary credentials that AWS STS issues.
+            max: Duration::from_secs(15 * 60),
+        }
+    }
 }

@@ -6,16 +6,16 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anneal_provider_core::provider_log::Level;
 use bytes::Bytes;
 use prost::Message as _;
-use serde::{Deserialize, Serialize};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit};
 use tonic::Status;
 
 use super::busy::{ActivityCounter, ActivityGuard};
+use super::message::Lifetime;
 use super::process::PluginProcess;
 use crate::diagnostics::{error_summary, is_authentication_error};
 use crate::wire::{
@@ -31,30 +31,6 @@ pub(super) const AUTH_FAILURES_MAX: u32 = 2;
 /// maximum number of such old processes. Each can use hundreds of MiB, so further restarts are
 /// postponed at this limit.
 pub(super) const RETIRING_MAX: usize = 3;
-
-/// The minimum and maximum time that a plugin process serves calls before a new process replaces
-/// it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lifetime {
-    /// The minimum time between restarts of a plugin. Authentication failures trigger restarts, so
-    /// this limit avoids constant restarting while the credentials remain invalid.
-    pub min: Duration,
-    /// The age at which a plugin process is restarted, even if no call has failed authentication.
-    pub max: Duration,
-}
-
-impl Default for Lifetime {
-    fn default() -> Self {
-        Self {
-            // Must be shorter than the 15 s for which the engine retries a failing action. The
-            // plugin can then restart with renewed credentials before the retries run out.
-            min: Duration::from_secs(5),
-            // A restart makes the plugin reread its credentials. 15 minutes is the shortest
-            // lifetime of the temporary credentials that AWS STS issues.
-            max: Duration::from_secs(15 * 60),
-        }
-    }
-}
 
 /// A plugin process and the state that determines when to restart it.
 pub(super) struct Plugin {

@@ -268,7 +268,7 @@ impl PluginProcess {
             // Transport failures have an underlying `source` error. A gRPC status without a source
             // is the plugin's own response, so pass the status on unchanged.
             Err(status) if status.source().is_none() => Err(status),
-            Err(status) => Err(super::serve::unavailable_status(
+            Err(status) => Err(super::message::unavailable_status(
                 self.describe_failure(status.message()).await,
                 true,
             )),

@@ -30,8 +30,9 @@ use super::calls::{CallProgress, CallStore, wait_until_finished};
 use super::cancel::{Cancellation, StopRequests};
 use super::layout::{ShortPath, SupervisorDir, create_private_dir};
 use super::message::{
-    BlockedResponse, CallLease, CallRecord, GONE, IS_RECORD, KEY, KeyRequest, LEASE, PluginSpec,
-    REALM, StartRequest, StartResponse, State,
+    ACKNOWLEDGE, AWAIT, BLOCKED, BlockedResponse, CallLease, CallRecord, END, GONE, IS_RECORD, KEY,
+    KeyRequest, LEASE, OUTCOME, PluginSpec, REALM, START, STOP_CALL, StartRequest, StartResponse,
+    State, TAKE_LOG, unavailable_status,
 };
 use super::output::UnreadLog;
 use super::plugin::{AUTH_FAILURES_MAX, Access, Plugin, PluginGuard, RETIRING_MAX};
@@ -40,24 +41,6 @@ use super::start_error::{StartError, StartProblem};
 use super::write_lock::WriteLock;
 use crate::connection::{MESSAGE_MAX_BYTES, RawCodec};
 use crate::wire::{DiagnosticsResponse, Empty, Severity};
-
-/// The method that starts the plugin if it is not already running.
-pub(crate) const START: &str = "/anneal.ProviderKeeper/Start";
-/// The method that returns the status of a call, given its idempotency key.
-pub(crate) const OUTCOME: &str = "/anneal.ProviderKeeper/Outcome";
-/// The method that waits for the call with a given idempotency key to finish, and returns its
-/// status.
-pub(crate) const AWAIT: &str = "/anneal.ProviderKeeper/Await";
-/// The method that acknowledges a stored response, which allows the supervisor to discard it.
-pub(crate) const ACKNOWLEDGE: &str = "/anneal.ProviderKeeper/Taken";
-/// The method that returns whether a change would have to wait for another supervisor.
-pub(crate) const BLOCKED: &str = "/anneal.ProviderKeeper/Blocked";
-/// The method that stops the call with a given idempotency key.
-pub(crate) const STOP_CALL: &str = "/anneal.ProviderKeeper/StopCall";
-/// The method that returns the lines which the plugin has logged since the last call, as plain text.
-pub(crate) const TAKE_LOG: &str = "/anneal.ProviderKeeper/TakeLog";
-/// The method that shuts the supervisor down once all running calls have finished.
-pub(crate) const END: &str = "/anneal.ProviderKeeper/End";
 
 /// Maximum concurrent calls per connection, set high enough that no engine reaches the limit.
 const STREAMS_MAX: u32 = 1_000_000;
@@ -77,16 +60,6 @@ const CACHEABLE_METHODS: [&str; 5] = [
     "/PrepareProviderConfig",
     "/ValidateProviderConfig",
 ];
-
-/// Builds the error status for an unavailable plugin. `begun` is `true` if the plugin may have
-/// received the request.
-pub(super) fn unavailable_status(message: impl Into<String>, begun: bool) -> Status {
-    let mut status = Status::unavailable(message);
-    let begun = if begun { "begun" } else { "never" };
-    let begun = MetadataValue::from_static(begun);
-    status.metadata_mut().insert(GONE, begun);
-    status
-}
 
 /// Serves engines until the idle timeout expires or a shutdown is requested. Calls `ready` once the
 /// socket is listening.

@@ -10,7 +10,7 @@ use anneal_statemachine::{
     id::RequestId,
 };
 
-use super::RebootstrapError;
+use crate::member::RebootstrapError;
 
 /// How far `anneal tls` backdates a new certificate to allow for clock skew, in milliseconds.
 ///

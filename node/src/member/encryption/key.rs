@@ -11,7 +11,7 @@ use anneal_seal::{KeyError as SealError, Master, Seals};
 use anneal_store::backup::unseal_names;
 use prost::Message as _;
 
-use super::{KeyError, KeySource, MemberError, read_keys};
+use crate::member::{KeyError, KeySource, MemberError, read_keys};
 
 /// Error returned when none of the supplied encryption keys can decrypt a backup.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use tokio::{
     process::Command,
 };
 
-use super::encryption::MAX_KEY_BYTES;
+use super::MAX_KEY_BYTES;
 
 /// The key command is killed if it runs longer than this.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
