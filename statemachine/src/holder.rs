@@ -7,14 +7,10 @@
 use crate::command::{IdScope, ReportedScope, TypeTraits, Value};
 use crate::digest::{Digest, value_digest};
 use crate::id::InstanceId;
-use crate::level::Feature;
-use crate::row::{Action, ID_SUFFIX_SEPARATOR, InstanceRow, ObservedState};
+use crate::permit::{is_untracked_create, rule_set};
+use crate::row::ID_SUFFIX_SEPARATOR;
 use crate::state::State;
 use crate::state::physical_ids::display_id;
-
-/// Prefix of the types whose [`IdScope`] names the user or project that owns the object. Other types
-/// derive the account from credentials, several of which may reach the same object.
-const EXACT_ACCOUNT_PREFIX: &str = "OS::";
 
 /// A view of the state that also knows the id scope of the report that is being applied.
 pub(crate) struct Holders<'s> {
@@ -89,9 +85,9 @@ impl Holders<'_> {
             // the recorded location or account.
             return None;
         }
-        let has_exact_account = self.state.has(Feature::Permits)
-            && (self.state.type_name_of(id)).starts_with(EXACT_ACCOUNT_PREFIX);
-        if self.state.is_importing_by_id(id) && !has_exact_account {
+        if self.state.is_importing_by_id(id)
+            && rule_set(self.state).searches_all_accounts(self.state.type_name_of(id))
+        {
             // Look for an owner in all accounts, because different credentials may reach the same
             // object. A false match is safe here: unlike a create, a rejected import leaves no new
             // object behind.
@@ -190,16 +186,6 @@ impl Holders<'_> {
             })
         })
     }
-}
-
-/// Returns whether no host has the response to a plugin's create, so that a probe can only search
-/// for an object that matches the definition.
-pub(crate) fn is_untracked_create(row: &InstanceRow) -> bool {
-    let effect = row.effect.as_ref().filter(|_| row.traits.outlives_engine);
-    row.observed == ObservedState::Unknown
-        && !row.seen_present
-        && row.physical_id.is_none()
-        && effect.is_some_and(|lost| lost.action == Action::Create && lost.host.is_none())
 }
 
 /// Returns the instance that owns `physical_id` in `traits.realm` (the provider's target, such

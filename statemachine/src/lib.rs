@@ -16,8 +16,11 @@
 //!    `create_update`, `delete` and `probe` decide whether an action may start; `current` decides
 //!    which instance is in use.
 //! 5. Permits: `permit.rs` decides, `permit/update.rs` lists what can change a grant, and
-//!    `rules/grant.rs` makes those changes.
+//!    `rules/grant.rs` makes those changes. `permit/rule_set.rs` lists the decisions that differ
+//!    below feature level 3.
 //! 6. One action from start to end: `apply/assign.rs`, then `apply/report.rs`.
+//!
+//! [`semantics`] lists the policies that differ between templates and Terraform configurations.
 //!
 //! The other rules each add one feature. `hook`, `signal`, `rollout`, `holder` and `permit` only
 //! read the state, and return their decisions as values. So does any function that takes `&State`.
@@ -61,7 +64,9 @@ mod rules;
 mod signal;
 pub mod view;
 
-pub use anneal_model::{access, command, digest, event, id, level, message, outcome, record, row};
+pub use anneal_model::{
+    access, command, digest, event, id, level, message, outcome, record, row, semantics,
+};
 pub use anneal_state::load::LoadError;
 
 use anneal_state as state;

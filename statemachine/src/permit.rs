@@ -10,15 +10,19 @@
 mod forget;
 pub(crate) mod inherit;
 pub(crate) mod legacy;
+mod rule_set;
 mod update;
 
 pub(crate) use forget::Evidence;
+pub(crate) use rule_set::{rule_set, select};
 pub(crate) use update::GrantUpdate;
 
 use crate::command::DeletionPolicy;
-use crate::id::{InstanceId, ResourceId};
-use crate::level::Feature;
-use crate::row::{ActionSet, Grant, GrantSource, ID_SUFFIX_SEPARATOR, InstanceRow, is_plugin_type};
+use crate::id::{InstanceId, ResourceId, StackId};
+use crate::row::{
+    Action, ActionSet, Grant, GrantSource, ID_SUFFIX_SEPARATOR, InstanceRow, ObservedState,
+    PendingStep, is_plugin_type,
+};
 use crate::state::State;
 
 /// Proof that the action `A` may be performed on the subject that `A` names.
@@ -64,11 +68,7 @@ impl Permit<Update> {
 impl Permit<Depose> {
     /// Permits giving up the object of a current instance.
     pub(crate) fn to_depose(state: &State, id: InstanceId) -> Option<Self> {
-        let is_permitted = if state.has(Feature::Permits) {
-            may_destroy(state, id, ActionSet::REPLACE)
-        } else {
-            legacy::may_replace(state, id)
-        };
+        let is_permitted = rule_set(state).may_depose(state, id);
         is_permitted.then_some(Self(Depose(id)))
     }
 
@@ -92,19 +92,7 @@ impl Permit<Delete> {
     /// begun, used its grant at that time, so only protection, a targeted plan or a rollback can
     /// still stop it.
     pub(crate) fn to_delete(state: &State, id: InstanceId) -> Option<Self> {
-        let row = &state.instance(id).row;
-        let is_permitted = if !state.has(Feature::Permits) {
-            legacy::may_delete(state, id)
-        } else if state.is_deletion_postponed(id) || is_spared_by_rollback(state, id) {
-            false
-        } else if !row.is_current() || row.delete_begun {
-            (row.is_current() || !row.consent.is_missing) && !is_shielded(state, id)
-        } else if state.resource(row.resource).definition().is_none() {
-            may_destroy(state, id, ActionSet::DELETE)
-        } else {
-            let actions = ActionSet::REPLACE | ActionSet::DELETE.when(row.tainted);
-            may_destroy(state, id, actions)
-        };
+        let is_permitted = rule_set(state).may_delete(state, id);
         is_permitted.then_some(Self(Delete(id)))
     }
 }
@@ -121,13 +109,16 @@ pub(crate) fn allows(state: &State, id: ResourceId, action: ActionSet) -> bool {
 
 /// Returns whether creating or updating the resource's object needs a grant.
 pub(crate) fn needs_grant(state: &State, id: ResourceId) -> bool {
-    let resource = state.resource(id);
-    let (traits, policy) = (resource.traits(), resource.policy());
-    let is_stateful = policy.and_then(|policy| policy.stateful);
-    state.has(Feature::Permits)
-        && is_stateful.unwrap_or(traits.is_stateful())
-        && !traits.is_reference()
-        && !policy.is_some_and(|policy| policy.read_only)
+    rule_set(state).needs_grant(state, id)
+}
+
+/// Returns whether the stack is still applying a staged plan. Until that ends, a resource may have
+/// its new definition but not yet its grant.
+pub(crate) fn awaits_plan_items(state: &State, stack: StackId) -> bool {
+    state.stack(stack).row.queue.iter().any(|step| match step {
+        PendingStep::ApplyStage { consent, .. } => rule_set(state).lists_every_action(*consent),
+        _ => false,
+    })
 }
 
 /// Returns whether deleting the instance's object could lose data.
@@ -165,39 +156,27 @@ pub(crate) fn includes_successor(state: &State, id: InstanceId) -> bool {
 /// Returns whether `protect` or `prevent_destroy` is set on the resource or its stack.
 pub(crate) fn is_protected(state: &State, id: ResourceId) -> bool {
     let stack = state.resource(id).row.stack;
-    state.stack(stack).row.options.protect || is_protected_itself(state, id)
+    state.stack(stack).row.options.protect || rule_set(state).is_protected_itself(state, id)
 }
 
-fn is_protected_itself(state: &State, id: ResourceId) -> bool {
-    let resource = state.resource(id);
-    let Some(policy) = resource.policy() else {
-        return false;
-    };
-    if !(state.has(Feature::Permits) && state.stack(resource.row.stack).row.is_configuration()) {
-        return policy.protect;
-    }
-    // `prevent_destroy` is stored as `allow_destructive_repair: false`. As in Terraform, the
-    // setting ends with the removal of its block.
-    resource.definition().is_some()
-        && (policy.protect || policy.allow_destructive_repair == Some(false))
-}
-
-/// Returns whether protection forbids destroying the instance, whatever its grant says. Protecting
-/// a whole stack covers only objects that have held data and would be deleted.
+/// Returns whether protection forbids destroying the instance, whatever its grant says.
 pub(crate) fn is_shielded(state: &State, id: InstanceId) -> bool {
-    let row = &state.instance(id).row;
-    let resource = state.resource(row.resource);
-    let deletion = resource.policy().map(|policy| policy.deletion);
-    let is_retained = resource.definition().is_none() && deletion == Some(DeletionPolicy::Retain);
-    let loses_data = || includes_successor(state, id) && !is_retained;
-    state.has(Feature::Permits)
-        && (is_protected_itself(state, row.resource)
-            || (is_protected(state, row.resource) && loses_data()))
+    rule_set(state).is_shielded(state, id)
 }
 
 /// Returns whether the instance's object is provably the leftover of a failed create.
 pub(crate) fn is_failed_create(row: &InstanceRow) -> bool {
     (row.tainted || row.consent.failed_create) && !row.consent.is_imported
+}
+
+/// Returns whether no host has the response to a plugin's create, so that a probe can only search
+/// for an object that matches the definition.
+pub(crate) fn is_untracked_create(row: &InstanceRow) -> bool {
+    let effect = row.effect.as_ref().filter(|_| row.traits.outlives_engine);
+    row.observed == ObservedState::Unknown
+        && !row.seen_present
+        && row.physical_id.is_none()
+        && effect.is_some_and(|lost| lost.action == Action::Create && lost.host.is_none())
 }
 
 /// Returns whether the leftover of a failed create is spared by cleanups, retries and rollbacks,
@@ -269,7 +248,7 @@ fn may_destroy(state: &State, id: InstanceId, actions: ActionSet) -> bool {
     let is_missing = |old| state.instance(old).row.consent.is_missing;
     let is_own_leftover = || {
         is_failed_create(row)
-            && !stack.is_configuration()
+            && !stack.semantics().keeps_tainted_until_plan
             && !is_unproven_leftover(state, id)
             && !is_protected(state, row.resource)
             && !resource.deposed().any(is_missing)

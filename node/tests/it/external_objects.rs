@@ -9,7 +9,7 @@ use crate::engine::{
 use anneal_node::Member;
 use anneal_proto::v1::{Import, StackOptions, SubmitHeader, Verb};
 use anneal_statemachine::command::{
-    Change, ChangeStack, CommandKind, Consent, Difference, ExistingObject, Plan, PlanItem,
+    Change, ChangeStack, CommandKind, Consent, Difference, ExistingObject, PlanItem, PlanPermits,
 };
 use anneal_statemachine::id::{RequestId, Revision, StackId};
 use anneal_statemachine::outcome::{Outcome, Rejection};
@@ -322,7 +322,7 @@ async fn imported_object_is_replaced_if_a_plan_permits_it() {
         ActionSet::REPLACE | ActionSet::CREATE | ActionSet::UPDATE,
     );
     let difference = Difference {
-        consent: Consent::Permits(Box::new(Plan {
+        consent: Consent::Permits(Box::new(PlanPermits {
             items: vec![item],
             configuration: None,
             template_order: Vec::new(),

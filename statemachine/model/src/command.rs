@@ -29,7 +29,7 @@ pub use engine::{AssignItem, AssignWork, RegisterEngine, RetryPolicy};
 pub use hook::{Hook, Hooks};
 pub use host::{HostCommand, HostDirectory, PlannedHome};
 pub use order::{PlannedStep, StepActions};
-pub use plan::{ConfigurationSteps, Directive, Plan, PlanItem, Refresh};
+pub use plan::{ConfigurationSteps, Directive, PlanItem, PlanPermits, Refresh};
 pub use report::{
     ActionResult, DriftObservation, ErrorClass, Failure, ObserveItem, PartialObject, ProbeResult,
     ReportItem, ReportedObject, SignalWait, Value,

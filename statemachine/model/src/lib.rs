@@ -15,6 +15,7 @@ pub mod level;
 pub mod outcome;
 pub mod record;
 pub mod row;
+pub mod semantics;
 mod wait;
 
 pub use anneal_message as message;

@@ -5,10 +5,9 @@ use crate::command::{ConsentScope, Import, item_cost};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{RequestId, Revision, StackId, Text};
-use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::Outcome;
-use crate::permit::GrantUpdate;
+use crate::permit::{GrantUpdate, awaits_plan_items, rule_set};
 use crate::row::{PendingStep, StackActionResult};
 use crate::rules::legacy;
 use crate::state::{Stack, State};
@@ -34,7 +33,7 @@ impl ApplyContext<'_> {
             return 0;
         }
         while let Some(pending) = self.state.stack(id).row.queue.first().cloned() {
-            let was_staging = self.state.awaits_plan_items(id);
+            let was_staging = awaits_plan_items(self.state, id);
             let done = match pending {
                 PendingStep::ResetFailures => self.reset_failures_batch(id, &mut budget),
                 PendingStep::ApplyStage {
@@ -55,7 +54,7 @@ impl ApplyContext<'_> {
                         revoke_before,
                         after,
                     };
-                    if done && !self.state.awaits_plan_items(id) {
+                    if done && !awaits_plan_items(self.state, id) {
                         self.announce_held(id);
                     }
                     done
@@ -70,7 +69,7 @@ impl ApplyContext<'_> {
                 return 0;
             }
             self.edit_stack(id).queue.remove(0);
-            if was_staging && !self.state.awaits_plan_items(id) {
+            if was_staging && !awaits_plan_items(self.state, id) {
                 self.release_steps(id);
             }
         }
@@ -240,8 +239,7 @@ impl ApplyContext<'_> {
     /// remain, `settled_revision` stays behind, so that a rollback can cancel them.
     fn settle_revision(&mut self, id: StackId) {
         let stack = self.state.stack(id);
-        let has_deletions =
-            self.state.has(Feature::Permits) && !stack.row.is_configuration() && stack.unwanted > 0;
+        let has_deletions = rule_set(self.state).has_undoable_deletions(stack);
         let is_finished = !has_deletions || awaits_approval_to_delete(self.state, stack);
         if has_deletions && !stack.row.permits.is_live {
             self.edit_stack(id).permits.is_live = true;

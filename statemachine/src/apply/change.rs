@@ -15,7 +15,7 @@ use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection, StackChangeOutcome};
-use crate::permit::GrantUpdate;
+use crate::permit::{GrantUpdate, rule_set};
 use crate::row::{PendingStep, ReportedDrift, StackActionResult};
 use crate::state::{DeclaredCounts, State};
 
@@ -128,7 +128,7 @@ impl ApplyContext<'_> {
         let consent = std::mem::replace(&mut difference.consent, Consent::Withheld);
         let is_queued = self.state.stack(id).has_pending_changes();
         let is_new_apply =
-            consent.is_configuration() && !joins_running_apply(self.state, id, &consent);
+            consent.semantics().applies_in_runs && !joins_running_apply(self.state, id, &consent);
         let has_actions = consent.actions().is_some_and(|actions| actions.count() > 0)
             || (!consent.plan_items().is_empty() && (is_new_apply || is_queued));
         let stack = self.state.stack(id);
@@ -140,7 +140,7 @@ impl ApplyContext<'_> {
         let before = &self.state.stack(id).row.options;
         let linked = difference
             .options
-            .take_if(|options| self.state.has(Feature::Permits) && options.only_adds_link(before));
+            .take_if(|options| rule_set(self.state).needs_no_revision(before, options));
         let record = difference.record.take();
         // Do not create a revision if the submission changes nothing. A plan with explicit actions
         // always gets a revision, which prevents the same plan from being applied twice.
@@ -247,7 +247,10 @@ impl ApplyContext<'_> {
             self.confirm_leftovers(id);
         }
         let row = &self.state.stack(id).row;
-        if is_planned && row.deleting && row.is_configuration() && self.state.has(Feature::JobRuns)
+        if is_planned
+            && row.deleting
+            && row.semantics().applies_in_runs
+            && self.state.has(Feature::JobRuns)
         {
             self.resume(id);
         }
@@ -267,7 +270,7 @@ impl ApplyContext<'_> {
         let plan = plan.filter(|plan| is_emptied && plan.skipped.is_empty());
         let order = plan.map(|plan| plan.order.clone()).unwrap_or_default();
         let revision = self.revise(id, &empty, RevisionCause::Declared, declared);
-        if self.state.has(Feature::Permits) && self.state.stack(id).row.is_configuration() {
+        if rule_set(self.state).deletes_in_planned_order(&self.state.stack(id).row) {
             self.set_plan(id, &order, &[]);
         }
         let row = self.edit_stack(id);
@@ -401,7 +404,7 @@ pub(crate) fn limit_rollback(
     };
     if is_automatic && state.stack(id).row.permits.is_from_heat {
         difference.consent = Consent::Template(Sender::Heat);
-    } else if is_unlimited && cause != RevisionCause::Declared && state.has(Feature::Permits) {
-        difference.consent = Consent::Rollback;
+    } else if is_unlimited && cause != RevisionCause::Declared {
+        difference.consent = rule_set(state).rollback_consent(&difference.consent);
     }
 }

@@ -7,10 +7,9 @@ use crate::command::RegisterEngine;
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{EngineRef, InstanceId, Text};
-use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
-use crate::permit::{Evidence, Permit, is_protected};
+use crate::permit::{Evidence, Permit, rule_set};
 use crate::row::{EngineRow, LeaseState, Takeover, TakeoverPhase};
 use crate::state::{Engine, State};
 
@@ -220,11 +219,7 @@ impl ApplyContext<'_> {
             }
             let message = Message::ObjectLostWithHost { host: host.clone() };
             self.emit_instance(id, EventKind::Forgotten, message);
-            let row = &self.state.instance(id).row;
-            if self.state.has(Feature::Permits)
-                && row.seen_present
-                && is_protected(self.state, row.resource)
-            {
+            if rule_set(self.state).protects_lost_object(self.state, id) {
                 // The command names only the host, so it does not permit recreating this object.
                 self.forget(Permit::proven(
                     self.state,

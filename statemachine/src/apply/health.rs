@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use crate::apply::planned::has_successor;
 use crate::command::{
-    Consent, ConsentScope, Difference, DriftPolicy, OnFailure, ReplacementPolicy, StackAction,
+    Consent, ConsentScope, Difference, DriftPolicy, ReplacementPolicy, StackAction,
 };
 use crate::context::ApplyContext;
 use crate::event::EventKind;
@@ -17,7 +17,7 @@ use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
-use crate::permit::{GrantUpdate, Permit, is_protected, is_spared_by_rollback};
+use crate::permit::{GrantUpdate, Permit, is_protected, is_spared_by_rollback, rule_set};
 use crate::row::{ActionSet, ObservedState, ReportedDrift};
 use crate::rules::drift::drift_policy;
 use crate::rules::legacy;
@@ -127,7 +127,7 @@ impl ApplyContext<'_> {
             let reason = given(reason);
             return self.emit_instance(id, EventKind::Drifted, Message::MarkedHealthy { reason });
         }
-        if is_clearable_taint(self.state, id) {
+        if rule_set(self.state).is_clearable_taint(self.state, id) {
             self.untaint(id);
             let reason = given(reason);
             return self.emit_instance(id, EventKind::Drifted, Message::MarkedHealthy { reason });
@@ -176,7 +176,7 @@ impl ApplyContext<'_> {
     /// replacements.
     pub(crate) fn schedule_marked_replacements(&mut self, stack: StackId, difference: &Difference) {
         let consent = &difference.consent;
-        if self.action == StackAction::Delete || consent.is_configuration() {
+        if self.action == StackAction::Delete || consent.semantics().plan_replaces_marked {
             return;
         }
         let drifted = self.state.stack(stack).drifted.iter().copied();
@@ -185,9 +185,7 @@ impl ApplyContext<'_> {
             row.drift == Some(ReportedDrift::Marked) && row.is_present()
         };
         let mut marked: Vec<InstanceId> = drifted.filter(is_marked).collect();
-        let is_update = difference.is_user_submission()
-            && !matches!(consent, Consent::Rollback | Consent::Withheld);
-        if !marked.is_empty() && !is_update && self.state.has(Feature::Permits) {
+        if !marked.is_empty() && !rule_set(self.state).replaces_all_marked(difference) {
             // As in Heat, scaling is an update of the group, but not of the rest of the stack.
             let groups = scaled_groups(self.state, stack, difference);
             marked.retain(|id| {
@@ -238,7 +236,7 @@ impl ApplyContext<'_> {
         } else {
             Message::ReplacingUnhealthy
         };
-        let creates_first = is_kept_for_rollback(self.state, id);
+        let creates_first = rule_set(self.state).is_kept_for_rollback(self.state, id);
         self.edit_metadata(id, |row| row.drift = None);
         self.track_drift(id, false);
         let has_external_object = !self.state.instance(id).row.traits.derived_id;
@@ -249,21 +247,6 @@ impl ApplyContext<'_> {
         }
         true
     }
-}
-
-/// Returns whether a marked server stays until its successor exists, as in Heat, so that a rollback
-/// can return to that server. A server hands over its ports, but not its volumes.
-fn is_kept_for_rollback(state: &State, id: InstanceId) -> bool {
-    let row = &state.instance(id).row;
-    let has_type = |id: InstanceId, name: &str| **state.type_name_of(id) == *name;
-    let required = state.resource(row.resource).row.requires.iter();
-    state.has(Feature::Permits)
-        && state.stack(state.stack_of(id)).row.options.on_failure == OnFailure::Rollback
-        && !row.has_planned_replacement()
-        && has_type(id, "OS::Nova::Server")
-        && !required
-            .filter_map(|id| state.resource(*id).current)
-            .any(|id| has_type(id, "OS::Cinder::Volume"))
 }
 
 /// Returns the paths of the groups in which a scaling signal adds or removes members.
@@ -319,7 +302,9 @@ fn check_mark(
         .filter_map(|id| (state.instances_of(id).find(can_be_kept)).or(state.resource(id).current))
         .filter(|id| state.instance(*id).row.is_present())
         .filter(|id| {
-            state.wanted(*id) || can_be_kept(id) || (!unhealthy && is_clearable_taint(state, *id))
+            state.wanted(*id)
+                || can_be_kept(id)
+                || (!unhealthy && rule_set(state).is_clearable_taint(state, *id))
         })
         .collect();
     if instances.is_empty() {
@@ -340,18 +325,6 @@ fn managed_inside(state: &State, stack: StackId, name: &str) -> Vec<ResourceId> 
             desired.is_some_and(|desired| !desired.traits.is_reference())
         })
         .collect()
-}
-
-fn is_clearable_taint(state: &State, id: InstanceId) -> bool {
-    let row = &state.instance(id).row;
-    // After a failed provisioner, only the provider's private data records the taint.
-    let stack = state.resource(row.resource).row.stack;
-    let is_unfinished = state.stack(stack).row.is_configuration()
-        && row.fingerprint.is_none()
-        && row.drift.is_none();
-    (row.tainted || row.consent.failed_create || is_unfinished)
-        && !row.delete_begun
-        && state.has(Feature::Permits)
 }
 
 /// Returns the direct and indirect dependents of `id` that are also scheduled for replacement.

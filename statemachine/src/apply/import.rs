@@ -8,9 +8,9 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::holder::holder_of_object;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
-use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
+use crate::permit::rule_set;
 use crate::row::{ID_SUFFIX_SEPARATOR, PendingStep, ReportedDrift};
 use crate::rules::placement::required_host;
 use crate::state::State;
@@ -230,14 +230,7 @@ fn is_object_owned(
 fn succeeds_vanished(state: &State, id: InstanceId, object: &ExistingObject) -> bool {
     let row = &state.instance(id).row;
     let held = row.physical_id.clone().unwrap_or_default();
-    state.has(Feature::Permits)
-        && row.drift == Some(ReportedDrift::Vanished)
-        && row.is_present()
-        && state.wanted(id)
-        && !state
-            .stack(state.resource(row.resource).row.stack)
-            .row
-            .is_configuration()
+    rule_set(state).may_import_over(state, id)
         && !object.is_leftover()
         && !is_same_object(state.type_name_of(id), &held, &object.physical_id)
 }

@@ -6,10 +6,9 @@ use crate::context::ApplyContext;
 use crate::id::{EngineRef, InstanceId, ResourceId, StackId};
 use crate::level::Feature;
 use crate::outcome::Outcome;
-use crate::permit::live_grant;
+use crate::permit::{GrantUpdate, live_grant};
 use crate::row::Deadline;
 use crate::row::{ActionSet, GrantSource};
-use crate::rules::legacy;
 
 impl ApplyContext<'_> {
     /// Pauses or resumes the cluster. While paused, stack timeouts are suspended and running
@@ -55,14 +54,7 @@ impl ApplyContext<'_> {
         }
         self.unpin_all_calls();
         self.adopt_leftover_objects();
-        if self.state.has(Feature::Permits) {
-            let stacks = self.state.stacks.iter();
-            let unfinished = stacks.filter(|(_, stack)| !stack.converged);
-            let unfinished: Vec<StackId> = unfinished.map(|(id, _)| *id).collect();
-            for id in unfinished {
-                legacy::spare_existing_objects(self, id);
-            }
-        }
+        self.update_grants(GrantUpdate::ClusterRebuilt);
         self.discard_reviews();
         self.discard_scans();
         let index = self.index;

@@ -1,8 +1,8 @@
-//! Applies a [`Plan`]: voids the stack's unused permits, and records those that the plan lists.
+//! Applies [`PlanPermits`]: voids the stack's unused permits, and records those of the plan.
 
 use crate::apply::planned::check_idle;
 use crate::apply::refresh::check_refresh;
-use crate::command::{Consent, Directive, Plan, PlanItem};
+use crate::command::{Consent, Directive, PlanItem, PlanPermits};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
@@ -17,7 +17,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 impl ApplyContext<'_> {
     /// Applies the part of a plan that concerns the whole stack.
-    pub(crate) fn begin_plan(&mut self, stack: StackId, plan: &Plan) {
+    pub(crate) fn begin_plan(&mut self, stack: StackId, plan: &PlanPermits) {
         self.edit_stack(stack).consent.planned_at = self.index;
         if let Some(steps) = &plan.configuration {
             if let Some(home) = &steps.home {
@@ -127,7 +127,7 @@ impl ApplyContext<'_> {
             }
             Directive::Replace | Directive::Taint if is_wanted => {
                 let stack = self.state.stack(self.state.stack_of(id));
-                let is_marked = stack.row.is_configuration()
+                let is_marked = stack.row.semantics().plan_replaces_marked
                     && self.state.instance(id).row.drift == Some(ReportedDrift::Marked);
                 self.schedule_replacement(id);
                 self.edit_metadata(id, |row| {

@@ -4,8 +4,8 @@ use crate::apply::plan::check_plan_items;
 use crate::command::{Consent, Policy};
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
-use crate::level::Feature;
 use crate::outcome::Rejection;
+use crate::permit::rule_set;
 use crate::row::{ObservedState, ReportedDrift};
 use crate::state::State;
 
@@ -51,9 +51,9 @@ impl ApplyContext<'_> {
     /// All resources are updated in one log entry. Batching is unnecessary, because a stack moves
     /// only when it first needs its working directory, or after the permanent loss of a host.
     pub(crate) fn move_to_host(&mut self, stack: StackId, host: &Text) {
-        let places_all = self.state.has(Feature::Permits);
+        let rules = rule_set(self.state);
         let place = |policy: &mut Option<Box<Policy>>| {
-            if places_all || (policy.as_ref()).is_some_and(|old| old.placement.host.is_some()) {
+            if rules.follows_stack_to_host(policy.as_deref()) {
                 policy.get_or_insert_default().placement.host = Some(host.clone());
             }
         };

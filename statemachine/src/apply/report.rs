@@ -16,9 +16,7 @@ use crate::id::{InstanceId, ResourceId, RetrySubject, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, ReportOutcome};
-use crate::permit::{
-    Evidence, GrantUpdate, Permit, is_failed_create, is_protected, must_keep_missing,
-};
+use crate::permit::{Evidence, GrantUpdate, Permit, is_protected, must_keep_missing, rule_set};
 use crate::row::{Action, AssignmentRow, Hold, ObservedState};
 use crate::rules::cascade::first_irreplaceable;
 use crate::rules::chain::withdraws_follower;
@@ -283,8 +281,7 @@ impl ApplyContext<'_> {
         } else if let Some(permit) = Permit::to_replace(self.state, id) {
             self.replace(permit, Message::external(because), may_share_name);
             self.start_cascade(id, cascade);
-        } else if is_failed_create(&self.state.instance(id).row) && self.state.has(Feature::Permits)
-        {
+        } else if rule_set(self.state).fails_instead_of_holding(&self.state.instance(id).row) {
             // The create produced an unhealthy object, and has used up its permit.
             let failure = FailedAttempt::new(ErrorClass::Final, Message::Unhealthy);
             self.count_failure(RetrySubject::Resource(owner), failure);

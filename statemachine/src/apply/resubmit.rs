@@ -5,9 +5,8 @@ use crate::command::{ConsentScope, Policy};
 use crate::context::ApplyContext;
 use crate::hook;
 use crate::id::{ResourceId, StackId};
-use crate::level::Feature;
-use crate::permit::GrantUpdate;
 use crate::permit::inherit::pending_grant;
+use crate::permit::{GrantUpdate, rule_set};
 
 impl ApplyContext<'_> {
     /// Called when a user submits the stack. Makes the hooks of all resources pending again, even
@@ -49,7 +48,7 @@ impl ApplyContext<'_> {
                 pending_grant(self.state, id, self.index),
             )),
             // A plan has already read the resource, and lists an update if the result has changed.
-            Some(_) if consent == ConsentScope::Plan && self.state.has(Feature::Permits) => return,
+            Some(_) if rule_set(self.state).lists_every_action(consent) => return,
             // The user did not edit this read-only resource, so any new values must come from an
             // external change. Attribute them to drift, not to the user's submission.
             Some(desired) if desired == row.definition && row.fingerprint.is_some() => {

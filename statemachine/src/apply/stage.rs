@@ -12,8 +12,8 @@ use crate::command::{
 };
 use crate::context::ApplyContext;
 use crate::id::{RequestId, Revision, StackId, Text};
-use crate::level::Feature;
 use crate::outcome::{Outcome, Rejection};
+use crate::permit::rule_set;
 use crate::row::{PendingStep, RowKey, RowValue, StageRow, StagedRow};
 use crate::state::{DeclaredCounts, Stage, State};
 
@@ -206,7 +206,7 @@ impl ApplyContext<'_> {
     ) {
         self.stage_entry(stage).commit();
         self.touch_stage(stage);
-        let is_plan = consent == ConsentScope::Plan && self.state.has(Feature::Permits);
+        let is_plan = rule_set(self.state).lists_every_action(consent);
         if is_plan {
             self.revoke_after_queue(id);
         }
@@ -297,7 +297,7 @@ fn check_staged(
             .map(|(_, item)| staged_change_item(state, item));
         compare(state, id, items)
     });
-    if consent.is_configuration() {
+    if consent.semantics().planner_checks_protection {
         comparison.protection_violation = None;
     }
     check_compared(state, comparison, cause)

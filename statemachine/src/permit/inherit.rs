@@ -5,7 +5,6 @@
 //! row for each dependent, and no graph traversal.
 
 use crate::id::{InstanceId, ResourceId};
-use crate::level::Feature;
 use crate::permit::{is_failed_create, is_unproven_leftover, legacy, live_grant};
 use crate::row::{ActionSet, Grant, GrantSource, Origin};
 use crate::state::State;
@@ -200,10 +199,7 @@ fn may_hold_only_copy(state: &State, id: InstanceId) -> bool {
 
 /// Returns the resource whose drift or automatic change is the reason for the pending change of
 /// `id`: a dependency whose values changed or, failing that, `id` itself.
-pub(crate) fn automatic_trigger(state: &State, id: ResourceId) -> Option<ResourceId> {
-    if !state.has(Feature::Permits) {
-        return legacy::automatic_trigger(state, id);
-    }
+pub(super) fn repair_trigger(state: &State, id: ResourceId) -> Option<ResourceId> {
     let grant = effective_grant(state, id, 1)?;
     let mut inputs = changed_inputs(state, id, Origin::Automatic, inherits_after(state, id));
     let expired_at = state

@@ -1,5 +1,5 @@
-//! Lists everything that can change a [`Grant`]. `rules::grant` gives the effect
-//! of each case.
+//! Lists everything that can change a [`Grant`], or what a grant permits. `rules::grant` gives the
+//! effect of each case.
 
 use crate::command::{Approval, ConsentScope, Difference};
 use crate::digest::Digest;
@@ -74,4 +74,10 @@ pub(crate) enum GrantUpdate<'a> {
     Applied(InstanceId, u64),
     Settled(ResourceId),
     Converged(StackId),
+    /// A new plan covers an instance of the resource that the last plan left out.
+    NoLongerSkipped(ResourceId),
+    /// The stack's `protect` or `allow_destructive_repair` has changed.
+    ProtectionChanged(StackId),
+    /// The cluster was rebuilt from a backup or a surviving member.
+    ClusterRebuilt,
 }

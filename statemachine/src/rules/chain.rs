@@ -19,7 +19,7 @@ use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
 use crate::outcome::ChunkRejection;
-use crate::permit::inherit::automatic_trigger;
+use crate::permit::rule_set;
 use crate::row::{InstanceRow, ObservedState};
 use crate::rules::order::apply_order_wait;
 use crate::rules::settle::dependency_instances;
@@ -55,7 +55,7 @@ pub(crate) fn chain_member(state: &State, id: ResourceId) -> Option<&InstanceRow
         && is_undisturbed(state, current)
         && state.type_name(row.definition) == state.type_name(definition)
         && row.requires == dependency_instances(state, id)
-        && automatic_trigger(state, id).is_none();
+        && rule_set(state).automatic_trigger(state, id).is_none();
     is_member.then_some(row)
 }
 
@@ -110,14 +110,13 @@ pub(crate) fn check_follower(
     let row = chain_member(state, id).ok_or(ChunkRejection::NotACreate)?;
     let is_edited = resource.definition() != Some(row.definition);
     let takes_new_values = row.traits.derived_id && pending_references(state, id).next().is_some();
+    let semantics = || state.stack(resource.row.stack).row.semantics();
     match (is_edited, takes_new_values) {
         (true, false) => Ok(Follower::FixedInputs),
         (true, true) => Ok(Follower::AnyInputs),
         // A `Conditional` update runs whenever its inputs change. That is unsafe if the stack has
         // an applied plan, because the plan may have excluded this instance from updates.
-        (false, true) if !state.stack(resource.row.stack).row.is_configuration() => {
-            Ok(Follower::Conditional)
-        }
+        (false, true) if !semantics().updates_need_plan => Ok(Follower::Conditional),
         (false, _) => Err(ChunkRejection::NotACreate),
     }
 }

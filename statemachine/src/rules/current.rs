@@ -10,7 +10,7 @@ use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::permit::{Depose, Evidence, GrantUpdate, Permit};
+use crate::permit::{Depose, Evidence, GrantUpdate, Permit, awaits_plan_items, rule_set};
 use crate::row::{ObservedState, Role};
 use crate::rules::failure::FailedAttempt;
 use crate::rules::probe::can_repeat_create;
@@ -39,9 +39,7 @@ impl ApplyContext<'_> {
         };
         let instance = self.state.instance(current);
         let is_outdated = instance.retry_state.is_some()
-            && instance.row.is_present()
-            && self.state.wanted(current)
-            && self.state.has(Feature::Permits)
+            && rule_set(self.state).is_refusal_outdated(self.state, current)
             && !self.loading;
         if is_outdated {
             self.clear_retry_state(RetrySubject::Instance(current));
@@ -58,7 +56,7 @@ impl ApplyContext<'_> {
             return false;
         };
         let is_held = Permit::to_create(self.state, id).is_none()
-            && !self.state.awaits_plan_items(resource.row.stack);
+            && !awaits_plan_items(self.state, resource.row.stack);
         if is_held {
             self.add_planned(id, definition);
         }

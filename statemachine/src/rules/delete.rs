@@ -6,10 +6,9 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::hook::{awaits_enclosing_update, hook_readiness};
 use crate::id::{InstanceId, ResourceId};
-use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{StackBlocker, WaitReason};
-use crate::permit::{Evidence, Forget, GrantUpdate, Permit};
+use crate::permit::{Evidence, Forget, GrantUpdate, Permit, rule_set};
 use crate::readiness::Readiness;
 use crate::rollout::awaits_enclosing_rollout;
 use crate::row::{Action, Role};
@@ -158,8 +157,7 @@ pub(crate) fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
 pub(crate) fn is_retained(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let resource = state.resource(row.resource);
-    let keeps_tainted =
-        || state.has(Feature::Permits) && state.stack(resource.row.stack).row.is_configuration();
+    let keeps_tainted = || rule_set(state).retains_tainted(&state.stack(resource.row.stack).row);
     (resource.policy()).is_some_and(|policy| policy.deletion == DeletionPolicy::Retain)
         && (!row.tainted || keeps_tainted())
 }
@@ -173,8 +171,7 @@ fn instance_to_retain(state: &State, id: ResourceId) -> Option<Permit<Forget>> {
         // dependents to be removed first.
         let is_abandoned = |id: &InstanceId| {
             let row = &state.instance(*id).row;
-            (row.is_present() || (row.is_unknown() && state.has(Feature::Permits)))
-                && !state.wanted(*id)
+            rule_set(state).can_abandon(row) && !state.wanted(*id)
         };
         let abandoned = state.instances_of(id).find(is_abandoned)?;
         return Permit::to_forget(state, abandoned, Evidence::Abandoned);

@@ -12,7 +12,7 @@ use crate::id::{InstanceId, ResourceId, RetrySubject, StackId};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::WaitReason;
-use crate::permit::GrantUpdate;
+use crate::permit::{GrantUpdate, rule_set};
 use crate::readiness::Readiness;
 use crate::row::{Action, RetryRow, RowKey, RowValue, StackActionResult, StopReason};
 use crate::rules::legacy;
@@ -113,7 +113,9 @@ impl ApplyContext<'_> {
                     let stack = self.state.stack(self.state.resource(id).row.stack);
                     self.on_resource_failed(id, stack.row.has_gone_live());
                 }
-                RetrySubject::Instance(id) if is_undoable_removal(self.state, id) => {
+                RetrySubject::Instance(id)
+                    if rule_set(self.state).is_undoable_removal(self.state, id) =>
+                {
                     let owner = self.state.instance(id).row.resource;
                     legacy::spare_existing_objects(self, self.state.resource(owner).row.stack);
                     self.on_resource_failed(owner, false);
@@ -322,25 +324,6 @@ impl ApplyContext<'_> {
         let resource = self.state.resource(id).row.name.clone();
         self.stop_stack(stack, stop, Message::StoppedByFailure { resource });
     }
-}
-
-/// Returns whether an automatic rollback would declare the instance's resource again. Any other
-/// failed deletion would survive the rollback, and so fail every later change.
-///
-/// A worker's undo function may have run in part, so its step cannot simply be kept.
-fn is_undoable_removal(state: &State, id: InstanceId) -> bool {
-    let row = &state.instance(id).row;
-    let resource = state.resource(row.resource);
-    let stack = state.stack(resource.row.stack);
-    let mut undone = stack.history.range(stack.row.undo_target().next()..);
-    state.has(Feature::Permits)
-        && stack.row.options.on_failure == OnFailure::Rollback
-        && row.is_current()
-        && resource.definition().is_none()
-        && !state.is_worker_call(id)
-        && (undone.find_map(|(_, record)| record.items.get(&resource.row.name)))
-            .and_then(Option::as_deref)
-            .is_some_and(|before| before.definition.is_some())
 }
 
 fn with_policy(settings: &Settings, policy: Option<RetryPolicy>) -> Settings {

@@ -9,7 +9,7 @@ use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject, Text};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::permit::{GrantUpdate, Permit, live_grant, needs_grant};
+use crate::permit::{GrantUpdate, Permit, live_grant, needs_grant, rule_set};
 use crate::row::{ActionSet, Grant, GrantSource, ObservedState, Predecessor};
 use crate::state::State;
 
@@ -27,12 +27,9 @@ impl ApplyContext<'_> {
         // only if it differs.
         let is_changed_by_cascade =
             instance.cascade_delete && !resource.settled && desired != Some(definition);
-        // Some stacks, such as Terraform configurations, perform only the actions that their plan
-        // lists. Never fall back to the old definition in such a stack, because the plan does not
-        // include recreating the old object.
-        let follows_plans = self.state.stack(resource.row.stack).row.is_configuration();
+        let semantics = self.state.stack(resource.row.stack).row.semantics();
         if self.state.has(Feature::ReplacementFallback)
-            && !follows_plans
+            && semantics.falls_back_to_old_definition
             && (row.is_delete_first() || is_changed_by_cascade)
             && !row.tainted
             && desired.is_some()
@@ -173,7 +170,7 @@ impl ApplyContext<'_> {
     pub(crate) fn outdate_overwritten(&mut self, leftover: InstanceId) {
         let state = &*self.state;
         let row = &state.instance(leftover).row;
-        if !(row.tainted && state.has(Feature::Permits)) {
+        if !rule_set(state).may_have_overwritten(row) {
             return;
         }
         // The physical id of a plugin's object is unique to its instance, unlike its reference.
@@ -181,8 +178,8 @@ impl ApplyContext<'_> {
             let mut outputs = state.instance(id).row.outputs.iter();
             outputs.find_map(|output| output.name.is_none().then_some(output.digest))
         };
-        // The plan of a configuration has shown a new create, which an update must not stand in for.
-        let needs_create = state.stack(state.stack_of(leftover)).row.is_configuration();
+        let stack = &state.stack(state.stack_of(leftover)).row;
+        let needs_create = stack.semantics().recreates_overwritten;
         let shared = reference(leftover);
         let deposed = state.resource(row.resource).deposed();
         let matching = deposed.filter(|old| shared.is_some() && reference(*old) == shared);

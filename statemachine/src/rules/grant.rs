@@ -7,7 +7,6 @@ use crate::command::{Approval, ConsentScope, DriftPolicy};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Revision, StackId};
-use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::HoldReason;
 use crate::permit::inherit::{
@@ -16,7 +15,7 @@ use crate::permit::inherit::{
 };
 use crate::permit::{
     GrantUpdate, allows, includes_successor, is_failed_create, is_unproven_leftover, live_grant,
-    needs_grant,
+    needs_grant, select,
 };
 use crate::row::{ActionSet, Cause, Grant, GrantSource, Hold, Origin};
 use crate::rules::cascade::cascade_source;
@@ -25,13 +24,12 @@ use crate::rules::hold::hold_reason;
 use crate::rules::legacy;
 use crate::rules::rollback::{Loss, begin_change, had_deletable_object, move_loss, record_loss};
 
+type Handler = fn(&mut ApplyContext<'_>, GrantUpdate<'_>);
+
 impl ApplyContext<'_> {
     pub(crate) fn update_grants(&mut self, update: GrantUpdate<'_>) {
-        if self.state.has(Feature::Permits) {
-            apply(self, update);
-        } else {
-            legacy::update_consent(self, update);
-        }
+        let handle = select::<Handler>(self.state, apply, legacy::update_consent);
+        handle(self, update);
     }
 }
 
@@ -113,6 +111,23 @@ fn apply(context: &mut ApplyContext<'_>, update: GrantUpdate<'_>) {
             context.set_planned_result(id, None);
         }
         Converged(stack) => expire_grants(context, stack),
+        NoLongerSkipped(id) => context.enqueue(id),
+        ProtectionChanged(stack) => {
+            if !context.state.stack(stack).converged {
+                context.wake_unwanted(stack);
+                context.review_resources(stack, 0);
+            }
+        }
+        ClusterRebuilt => spare_unfinished_stacks(context),
+    }
+}
+
+fn spare_unfinished_stacks(context: &mut ApplyContext<'_>) {
+    let stacks = context.state.stacks.iter();
+    let unfinished = stacks.filter(|(_, stack)| !stack.converged);
+    let unfinished: Vec<StackId> = unfinished.map(|(id, _)| *id).collect();
+    for id in unfinished {
+        legacy::spare_existing_objects(context, id);
     }
 }
 
@@ -357,7 +372,7 @@ fn record_output_change(context: &mut ApplyContext<'_>, id: InstanceId) {
         .stack(context.state.resource(owner).row.stack)
         .row;
     let follows_plan =
-        stack.is_configuration() || stack.consent.planned_at > stack.permits.expired_at;
+        stack.semantics().updates_need_plan || stack.consent.planned_at > stack.permits.expired_at;
     let grant = effective_grant(context.state, owner, context.index);
     let origin = match grant.filter(|grant| grant.is_pending()).map(Grant::source) {
         Some(GrantSource::Submission) => Origin::Submission,
@@ -428,10 +443,10 @@ fn renew_grant(context: &mut ApplyContext<'_>, id: ResourceId) {
     let has_object = current.is_some_and(|row| row.seen_present && !row.consent.is_missing);
     let is_missing = |old| context.state.instance(old).row.consent.is_missing;
     let stack = context.state.stack(resource.row.stack);
-    let is_configuration = stack.row.is_configuration();
+    let semantics = stack.row.semantics();
     let may_clean_up = is_leftover
         && !resource.deposed().any(is_missing)
-        && !is_configuration
+        && !semantics.keeps_tainted_until_plan
         && !resource
             .current
             .is_some_and(|current| is_unproven_leftover(context.state, current));
@@ -439,7 +454,8 @@ fn renew_grant(context: &mut ApplyContext<'_>, id: ResourceId) {
     // A planned update still has its permit. Any other update of a configuration only stores an
     // object, and must not revert drift that the stack's policy leaves alone.
     let is_healed = |instance| drift_policy(context.state, instance) == DriftPolicy::Heal;
-    let may_update = !is_configuration || may_create || resource.current.is_some_and(is_healed);
+    let may_update =
+        !semantics.updates_need_plan || may_create || resource.current.is_some_and(is_healed);
     let actions = ActionSet::UPDATE.when(may_update)
         | ActionSet::CREATE.when(may_create)
         | ActionSet::REPLACE.when(may_clean_up);

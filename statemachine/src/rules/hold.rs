@@ -3,11 +3,10 @@
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
-use crate::level::Feature;
 use crate::outcome::HoldReason;
-use crate::permit::inherit::automatic_trigger;
 use crate::permit::{
-    GrantUpdate, Permit, is_protected, is_shielded, is_spared_by_rollback, is_unproven_leftover,
+    GrantUpdate, Permit, awaits_plan_items, is_protected, is_shielded, is_spared_by_rollback,
+    is_unproven_leftover, rule_set,
 };
 use crate::row::{Hold, ReportedDrift};
 use crate::rules::cascade::cascade_source;
@@ -45,18 +44,13 @@ pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
         if is_shielded(state, id) {
             return HoldReason::Protected;
         }
-        let trigger = automatic_trigger(state, row.resource).map(name);
+        let trigger = rule_set(state)
+            .automatic_trigger(state, row.resource)
+            .map(name);
         HoldReason::Replacement { reason, trigger }
     };
     if !state.wanted(id) {
-        // A tainted object of a Terraform configuration waits for the next plan, and a missing
-        // object waits for its successor.
-        let is_kept = state.has(Feature::Permits)
-            && if row.is_current() {
-                row.tainted && state.stack(resource.row.stack).row.is_configuration()
-            } else {
-                row.consent.is_missing
-            };
+        let is_kept = rule_set(state).is_kept_without_hold(state, id);
         let is_held = !is_kept && Permit::to_delete(state, id).is_none();
         return is_held.then(|| match cascade_source(state, id) {
             _ if is_shielded(state, id) => HoldReason::Protected,
@@ -230,7 +224,7 @@ impl ApplyContext<'_> {
         match reason {
             None => drop(held.remove(&id)),
             Some(reason) => {
-                if held.insert(id) && !self.loading && !self.state.awaits_plan_items(stack) {
+                if held.insert(id) && !self.loading && !awaits_plan_items(self.state, stack) {
                     self.emit_instance(id, EventKind::ApprovalRequired, reason.message());
                 }
             }

@@ -19,6 +19,7 @@ use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::level::Feature;
 use crate::outcome::{StackBlocker, WaitReason};
+use crate::permit::{GrantUpdate, awaits_plan_items};
 use crate::row::{AppliedPlan, ReportedDrift};
 use crate::rules::cascade::{is_irreplaceable, is_never_deleted};
 use crate::state::displacement::may_delete_before_create;
@@ -89,7 +90,7 @@ fn step_work(state: &State, id: StackId, step: usize) -> Vec<Work> {
 /// them all in one log entry.
 fn awaits_earlier_items(state: &State, stack: StackId, step: usize) -> bool {
     let steps = state.stack(stack).row.planned_steps();
-    steps[step].is_ordered() && state.awaits_plan_items(stack)
+    steps[step].is_ordered() && awaits_plan_items(state, stack)
 }
 
 const CHANGE_PENDING: WaitReason = WaitReason::Stack(StackBlocker::ChangePending);
@@ -162,7 +163,7 @@ impl ApplyContext<'_> {
     pub(crate) fn set_template_order(&mut self, id: StackId, order: &[PlannedStep]) {
         let row = &self.state.stack(id).row;
         let has_order = !order.is_empty() || !row.planned_steps().is_empty();
-        if has_order && !row.is_configuration() {
+        if has_order && !row.semantics().plan_orders_actions {
             self.replace_plan(id, order, &[], true);
         }
     }
@@ -197,9 +198,7 @@ impl ApplyContext<'_> {
             if instance.row.is_current() {
                 self.unsettle(owner);
             }
-            if self.state.has(Feature::Permits) {
-                self.enqueue(owner);
-            }
+            self.update_grants(GrantUpdate::NoLongerSkipped(owner));
         }
         for instance in &plan.skipped {
             self.enqueue(self.state.instance(*instance).row.resource);

@@ -102,7 +102,8 @@ fn set_replaced_in(context: &mut ApplyContext<'_>, id: ResourceId, revision: Rev
 /// worker's step is exempt, because a flow's rollback undoes every step that the run completed.
 fn has_earlier_data(state: &State, id: InstanceId) -> bool {
     let stack = &state.stack(state.stack_of(id)).row;
-    !(stack.is_configuration() || stack.permits.is_undoing)
+    stack.semantics().rolls_back_without_plan
+        && !stack.permits.is_undoing
         && (id <= stack.permits.last_earlier_instance || state.instance(id).row.consent.is_imported)
         && includes_successor(state, id)
         && !state.is_worker_call(id)

@@ -2,10 +2,9 @@
 
 use crate::StateMachine;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
-use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::HoldReason;
-use crate::permit::{Permit, allows, is_stateful, live_grant};
+use crate::permit::{Permit, is_stateful, live_grant, rule_set};
 use crate::row::{ActionSet, GrantSource};
 use crate::rules::delete::is_retained;
 use crate::rules::hold::hold_reason;
@@ -50,14 +49,7 @@ impl StateMachine {
 
     /// Returns whether a plan or an operator has explicitly permitted replacing the instance.
     pub fn is_replacement_approved(&self, id: InstanceId) -> bool {
-        let row = &self.state.instance(id).row;
-        if !self.state.has(Feature::Permits) {
-            let stack = self.state.resource(row.resource).row.stack;
-            return row.consent.approved_at > self.state.stack(stack).row.consent.converged_at;
-        }
-        live_grant(&self.state, row.resource).is_some_and(|grant| {
-            grant.source() != GrantSource::Submission && grant.allows(ActionSet::REPLACE)
-        })
+        rule_set(&self.state).is_replacement_approved(&self.state, id)
     }
 
     /// Returns the names of the resources whose stateful objects an unfinished change may delete or
@@ -81,26 +73,17 @@ impl StateMachine {
     /// Returns whether a replacement of the resource's object may be permitted only if a user's
     /// edit requires it by itself, because drift is pending too.
     pub fn has_edit_and_drift(&self, id: ResourceId) -> bool {
-        let Some(resource) = self.state.resources.get(&id) else {
-            return false;
-        };
-        let consent = &self.state.stack(resource.row.stack).row.consent;
-        if self.state.has(Feature::Permits) {
-            allows(&self.state, id, ActionSet::REPLACE_IF_EDITED)
-        } else {
-            consent.drifted_at > consent.converged_at
-        }
+        self.state.resources.contains_key(&id)
+            && rule_set(&self.state).has_edit_and_drift(&self.state, id)
     }
 
     /// Returns why the instance of a Terraform configuration waits for the next plan, if it does.
     pub fn awaits_plan(&self, id: InstanceId) -> Option<Message> {
         let row = &self.state.instances.get(&id)?.row;
         let resource = self.state.resource(row.resource);
-        let is_kept = row.tainted
+        let is_kept = rule_set(&self.state).is_tainted_until_plan(&self.state, id)
             && row.is_present()
             && resource.definition().is_some()
-            && self.state.stack(resource.row.stack).row.is_configuration()
-            && self.state.has(Feature::Permits)
             && Permit::to_delete(&self.state, id).is_none();
         let left_alone = || (self.state.is_left_alone(id)).then_some(Message::LeftToLaterPlan);
         is_kept

@@ -32,6 +32,7 @@ impl StateMachine {
                 .home
                 .iter()
                 .flat_map(|it| [it.upload, it.snapshot]);
+            let bundles = bundles.chain([stack.row.options.source]);
             bundles.flatten().map(|id| (&stack.row.namespace, id))
         })
     }
@@ -59,7 +60,7 @@ impl StateMachine {
         let stacks = self.state.stacks.iter();
         let pinned = stacks.filter(move |(_, stack)| {
             let first = stack.names.values().next();
-            stack.row.is_configuration()
+            stack.row.semantics().has_working_directory
                 && stack.row.home.is_none()
                 && first.and_then(|id| placement_host(&self.state, *id).map(|it| &**it))
                     == Some(host)

@@ -1,12 +1,9 @@
 //! Queries that follow the references between rows.
 
 use crate::State;
-use anneal_model::command::ConsentScope;
 use anneal_model::digest::{Digest, fingerprint_with};
 use anneal_model::id::{InstanceId, ResourceId, StackId, Text};
-use anneal_model::level::Feature;
 use anneal_model::outcome::Rejection;
-use anneal_model::row::PendingStep;
 use std::ops::Bound::Included;
 
 impl State {
@@ -67,16 +64,6 @@ impl State {
     pub fn deferral(&self, id: InstanceId) -> Option<bool> {
         let stack = self.stack(self.stack_of(id));
         stack.row.deferred_instances.get(&id).copied()
-    }
-
-    /// Returns whether the stack is still applying a staged plan. Until that ends, a resource may
-    /// have its new definition but not yet its grant.
-    pub fn awaits_plan_items(&self, stack: StackId) -> bool {
-        let queue = &self.stack(stack).row.queue;
-        self.has(Feature::Permits)
-            && queue.iter().any(|step| {
-                matches!(step, PendingStep::ApplyStage { consent, .. } if *consent == ConsentScope::Plan)
-            })
     }
 
     /// Returns the resources inside the nested template or group `name`, at any depth.

@@ -3,7 +3,7 @@
 
 use anneal_statemachine::command::{
     ActionResult, AssignItem, AssignWork, Change, ChangeStack, CommandKind, CommitStaged,
-    ConfigurationSteps, Consent, Difference, DriftObservation, ObserveItem, Plan, PlanItem,
+    ConfigurationSteps, Consent, Difference, DriftObservation, ObserveItem, PlanItem, PlanPermits,
     PlannedStep, Reference, RegisterEngine, ReplacementPolicy, ReportItem, ReportedObject,
     SetResource, Settings, StagePart, StepActions,
 };
@@ -468,7 +468,7 @@ fn step_of_a_plan_is_scheduled_once_and_over_several_entries() {
             vec![0],
         ),
     ];
-    let plan = Plan {
+    let plan = PlanPermits {
         template_order: Vec::new(),
         is_from_heat: false,
         items: Vec::new(),

@@ -7,7 +7,7 @@ use crate::submission::{StackReader as _, SubmitError};
 use anneal_statemachine::{
     StateMachine,
     command::{
-        Definition, DeletionPolicy, Difference, MAX_PLANNED_ACTIONS, PlannedActions, PlannedStep,
+        ConfigurationSteps, Definition, DeletionPolicy, Difference, Directive, PlannedStep,
         ReplacementPolicy, StepActions,
     },
     id::{InstanceId, StackId},
@@ -28,23 +28,25 @@ const MAX_ORDERED_ACTIONS: usize = 100_000;
 /// the log entry and in the stack's database row.
 const MAX_STEP_DEPENDENCIES: usize = 200_000;
 
-/// Lists the actions that the state machine cannot infer from the changed definitions in
-/// `difference`, such as a forced replacement or an approved deletion.
-///
-/// # Errors
-///
-/// Returns an error if the actions do not fit in one log entry.
-pub(super) fn planned_actions(
+/// The work that the state machine cannot infer from the changed definitions.
+#[derive(Default)]
+pub(super) struct ExplicitWork {
+    pub(super) directives: Vec<(InstanceId, Directive)>,
+    pub(super) steps: ConfigurationSteps,
+}
+
+/// Lists the work that `difference` does not imply, such as a forced replacement.
+pub(super) fn explicit_work(
     replica: &Replica,
     stack: &StoredStack,
     plan: &ConfigurationPlan,
     difference: &Difference,
-) -> Result<PlannedActions, SubmitError> {
+) -> ExplicitWork {
     let set = difference.set.iter();
     let set = set.filter_map(|it| Some((&*it.name, it.definition.as_ref()?)));
     let set: HashMap<&str, &Definition> = set.collect();
     let removed: HashSet<&str> = difference.remove.iter().map(|name| &**name).collect();
-    let mut actions = PlannedActions::default();
+    let mut directives = Vec::new();
     let mut forgotten = HashSet::new();
     let mut created_first = HashSet::new();
     let tainted = stack.instances.iter().filter(|stored| stored.is_tainted);
@@ -57,12 +59,12 @@ pub(super) fn planned_actions(
         let new = set.get(name).copied();
         let creates_first = creates_first(replica, StackId(stack.id), name, new);
         created_first.extend(creates_first.then_some(id));
-        match planned.action {
-            _ if planned.drift == Some(RecordedDrift::Vanished) => actions.vanished.push(id),
-            _ if !plan.refreshed.is_empty() => {}
-            InstanceAction::Forget => drop(forgotten.insert(name)),
-            InstanceAction::Delete if !removed.contains(name) && stack.declared.contains(name) => {
-                actions.destroy.push(id)
+        let directive = match planned.action {
+            _ if planned.drift == Some(RecordedDrift::Vanished) => Directive::Recreate,
+            _ if !plan.refreshed.is_empty() => continue,
+            InstanceAction::Forget => {
+                forgotten.insert(name);
+                continue;
             }
             // A tainted object stays under its old name, where the new `destroy = false` would not
             // apply.
@@ -70,28 +72,28 @@ pub(super) fn planned_actions(
                 if new.is_some_and(retains)
                     && tainted.get(&id.0).is_some_and(|old| *old != name) =>
             {
-                actions.forget.push(id);
+                Directive::Forget
             }
-            InstanceAction::Replace { is_forced: true } => actions.taint.push(id),
+            InstanceAction::Replace { is_forced: true } => Directive::Taint,
             // Submit a create-before-destroy replacement as an update, with permission to delete
             // the old object. The provider will respond that the update requires a replacement.
             // Unlike a forced replacement, this leaves the old object usable if the create fails
             // and the user reverts the change.
-            InstanceAction::Replace { .. } if creates_first => {
-                actions.destroy.push(id);
-                actions.update.push(id);
-            }
-            InstanceAction::Replace { .. } => actions.replace.push(id),
+            InstanceAction::Replace { .. } if creates_first => Directive::Update,
+            InstanceAction::Replace { .. } => Directive::Replace,
             // A definition other than the applied one causes an update by itself.
-            InstanceAction::Update if new.is_some_and(|new| !is_applied(replica, id, new)) => {}
-            InstanceAction::Update => actions.update.push(id),
+            InstanceAction::Update if new.is_some_and(|new| !is_applied(replica, id, new)) => {
+                continue;
+            }
+            InstanceAction::Update => Directive::Update,
             // The object needs no change. Schedule an update anyway: it leaves the object untouched,
             // and stores the refreshed or upgraded attributes for the dependents to read.
             InstanceAction::Unchanged if planned.drift.is_some() || planned.is_outdated => {
-                actions.update.push(id);
+                Directive::Update
             }
-            _ => {}
-        }
+            _ => continue,
+        };
+        directives.push((id, directive));
     }
     // An object that was replaced with `destroy = false` is kept, even if this plan lifts the setting.
     let is_kept = |stored: &StoredInstance| {
@@ -101,24 +103,28 @@ pub(super) fn planned_actions(
         .instances
         .iter()
         .filter(|stored| forgotten.contains(&*stored.name) || is_kept(stored));
-    actions.forget.extend(forget.map(|it| InstanceId(it.id)));
+    directives.extend(forget.map(|it| (InstanceId(it.id), Directive::Forget)));
     let is_declared = |name: &str| {
         set.contains_key(name) || (stack.declared.contains(name) && !removed.contains(name))
     };
-    actions.restore = restored(replica, stack, plan, is_declared);
-    actions.skip = skipped(replica, stack, plan, &set);
-    (actions.skip).extend(plan.postponed.iter().copied().map(InstanceId));
+    let restored = restored(replica, stack, plan, is_declared);
+    directives.extend(restored.into_iter().map(|id| (id, Directive::Restore)));
+    let mut steps = ConfigurationSteps {
+        skip: skipped(replica, stack, plan, &set),
+        host: plan.new_host.as_deref().map(Into::into),
+        ..ConfigurationSteps::default()
+    };
+    (steps.skip).extend(plan.postponed.iter().copied().map(InstanceId));
     if plan.edit.is_some() {
-        actions.skip.extend(edits::touched(stack, plan, difference));
+        steps.skip.extend(edits::touched(stack, plan, difference));
     }
     if !plan.blocks.by_name.is_empty() {
         let mut blocks = blocks::collect(replica, stack, plan, &removed, &created_first);
         blocks.extend(postconditions(stack, plan, is_declared));
         let has_groups = replica.read(StateMachine::feature_level) >= Feature::StepGroups.since();
-        actions.order = order_within_limits(blocks, has_groups);
+        steps.order = order_within_limits(blocks, has_groups);
     }
-    check_size(&actions, has_permits(replica))?;
-    Ok(actions)
+    ExplicitWork { directives, steps }
 }
 
 /// Returns the postconditions of each changing block, as a dependent of that block. An object with
@@ -299,13 +305,10 @@ fn order_size(steps: &[PlannedStep]) -> (usize, usize) {
     (ordered.sum(), waits.sum())
 }
 
-fn check_size(actions: &PlannedActions, is_staged: bool) -> Result<(), SubmitError> {
-    let (ordered, waits) = order_size(&actions.order);
-    let excess = if !is_staged && actions.count() > MAX_PLANNED_ACTIONS {
-        format!(
-            "the plan replaces, repairs or stops managing more than {MAX_PLANNED_ACTIONS} objects"
-        )
-    } else if ordered > MAX_ORDERED_ACTIONS {
+/// Rejects steps that do not fit in one log entry.
+pub(super) fn check_size(steps: &ConfigurationSteps) -> Result<(), SubmitError> {
+    let (ordered, waits) = order_size(&steps.order);
+    let excess = if ordered > MAX_ORDERED_ACTIONS {
         format!(
             "the plan has more than {MAX_ORDERED_ACTIONS} actions whose order depends on a \
              deletion"
@@ -315,7 +318,7 @@ fn check_size(actions: &PlannedActions, is_staged: bool) -> Result<(), SubmitErr
             "the plan has more than {MAX_STEP_DEPENDENCIES} dependencies between the resources \
              that it changes"
         )
-    } else if actions.skip.len() > MAX_ORDERED_ACTIONS {
+    } else if steps.skip.len() > MAX_ORDERED_ACTIONS {
         return Err(SubmitError::Argument(format!(
             "more than {MAX_ORDERED_ACTIONS} resources depend on the changed objects but are left \
              out of the plan: add them with -target, or plan without -target"
@@ -323,8 +326,13 @@ fn check_size(actions: &PlannedActions, is_staged: bool) -> Result<(), SubmitErr
     } else {
         return Ok(());
     };
-    let message = format!("{excess}: apply the configuration in parts with -target");
-    Err(SubmitError::Argument(message))
+    Err(too_large(&excess))
+}
+
+pub(super) fn too_large(excess: &str) -> SubmitError {
+    SubmitError::Argument(format!(
+        "{excess}: apply the configuration in parts with -target"
+    ))
 }
 
 /// Returns whether `definition` was the last one applied to the instance, perhaps under another name.

@@ -262,6 +262,7 @@ pub enum RecordedDrift {
 
 /// A planned and compiled configuration.
 #[derive(Debug)]
+#[cfg_attr(test, derive(Default))]
 pub struct ConfigurationPlan {
     /// The plan as its revision keeps it. Absent for a preview that no apply can reuse.
     pub recorded: Option<v1::RecordedPlan>,

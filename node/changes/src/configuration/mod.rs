@@ -4,7 +4,8 @@
 //! against that stack. `declare` converts the plan to definition changes, and `actions` converts
 //! the plan to actions on instances. `blocks` and `order` determine the order of those actions.
 //! `retained` and `running` deal with the unfinished work of earlier applies. `edits` prepares the
-//! plans that change only the state.
+//! plans that change only the state. `permits` builds what the log stores, and `legacy` does so at
+//! feature level 2.
 //!
 //! `host` chooses where to plan: a stack with a working directory is planned on its home.
 //! `directory` gives access to that directory's stored files. `incremental` and `omitted` let plans of large stacks skip unchanged modules.
@@ -20,6 +21,7 @@ mod host;
 mod identity;
 mod incremental;
 mod interface;
+mod legacy;
 mod omitted;
 mod order;
 mod ownership;

@@ -1,22 +1,37 @@
-//! Converts a Terraform plan to the [`Plan`] that the state machine applies.
+//! Converts a Terraform plan to the [`PlanPermits`] that the state machine applies.
 
 use std::collections::{HashMap, HashSet};
 
 use anneal_resource::planned_result;
 use anneal_statemachine::{
-    command::{ConfigurationSteps, Directive, Plan, PlanItem, PlannedActions},
+    command::{ConfigurationSteps, Directive, PlanItem, PlanPermits},
     id::InstanceId,
     row::ActionSet,
 };
 
-use super::{ConfigurationPlan, InstanceAction, PlannedInstance, RecordedDrift, StoredInstance};
+use super::{
+    ConfigurationPlan, InstanceAction, PlannedInstance, RecordedDrift, StoredInstance,
+    actions::ExplicitWork,
+};
 
-/// Permits the actions that `plan` shows, and attaches the explicit `actions` to their instances.
-pub(super) fn to_plan(
+/// The order of a plan's directives. An instance must be restored before another directive can
+/// apply to it.
+const DIRECTIVE_ORDER: [Directive; 6] = [
+    Directive::Restore,
+    Directive::Forget,
+    Directive::Recreate,
+    Directive::Update,
+    Directive::Replace,
+    Directive::Taint,
+];
+
+/// Permits the actions that `plan` shows, and attaches the explicit `work` to its instances.
+pub(super) fn to_permits(
     plan: &ConfigurationPlan,
     stored: &[StoredInstance],
-    actions: PlannedActions,
-) -> Plan {
+    work: ExplicitWork,
+) -> PlanPermits {
+    let ExplicitWork { directives, steps } = work;
     let planned = &plan.instances;
     let retained = stored.iter().filter(|instance| instance.is_retained);
     let retained: HashSet<u64> = retained.map(|instance| instance.id).collect();
@@ -59,7 +74,7 @@ pub(super) fn to_plan(
         };
         let item = PlanItem::new(*old_name, ActionSet::DELETE);
         match (
-            actions.forget.contains(&InstanceId(id)),
+            directives.contains(&(InstanceId(id), Directive::Forget)),
             retained.contains(&id),
         ) {
             (true, _) => {}
@@ -70,17 +85,9 @@ pub(super) fn to_plan(
     let old_names = stored.iter().map(|it| (it.id, it.name.as_str()));
     let new_names = (planned.iter()).filter_map(|it| Some((it.instance?, it.name.as_str())));
     let names: HashMap<u64, &str> = old_names.chain(new_names).collect();
-    // An instance must be restored before another directive can apply to it.
-    let lists: [(&[InstanceId], Directive); 6] = [
-        (&actions.restore, Directive::Restore),
-        (&actions.forget, Directive::Forget),
-        (&actions.vanished, Directive::Recreate),
-        (&actions.update, Directive::Update),
-        (&actions.replace, Directive::Replace),
-        (&actions.taint, Directive::Taint),
-    ];
-    for (ids, directive) in lists {
-        items.extend(ids.iter().filter_map(|id| {
+    for directive in DIRECTIVE_ORDER {
+        let matching = directives.iter().filter(|(_, it)| *it == directive);
+        items.extend(matching.filter_map(|(id, _)| {
             Some(PlanItem {
                 directive: Some((*id, directive)),
                 ..PlanItem::new(*names.get(&id.0)?, ActionSet::NONE)
@@ -92,15 +99,9 @@ pub(super) fn to_plan(
         ..item
     }));
     items.extend(plan.edit.as_ref().and_then(|edit| edit.item()));
-    let (order, skip, host) = (actions.order, actions.skip, actions.host);
     let home = plan.home.clone();
-    let configuration = Some(ConfigurationSteps {
-        order,
-        skip,
-        host,
-        home,
-    });
-    Plan {
+    let configuration = Some(ConfigurationSteps { home, ..steps });
+    PlanPermits {
         items,
         configuration,
         template_order: Vec::new(),

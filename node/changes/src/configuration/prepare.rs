@@ -10,7 +10,7 @@ use crate::submission::{
 use anneal_definition::source_stack::BACKEND;
 use anneal_proto::v1;
 use anneal_statemachine::{
-    command::{Consent, Difference, DriftPolicy, OnFailure, PlannedActions, StackOptions},
+    command::{Consent, Difference, DriftPolicy, OnFailure, StackOptions},
     id::{Revision, StackId},
     level::Feature,
     outcome::Rejection,
@@ -21,17 +21,17 @@ use super::{
     Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, DirectoryStore,
     Incremental, IncrementalPlans, InstanceAction, OmittedModules, Purpose, StoredStack,
     actions::{
-        check_deletions_are_planned, check_retention_is_supported,
-        check_unfinished_deletions_are_targeted, planned_actions,
+        ExplicitWork, check_deletions_are_planned, check_retention_is_supported, check_size,
+        check_unfinished_deletions_are_targeted, explicit_work,
     },
     declare::Declarer,
-    edits, identity, planning_host, refresh, retained,
+    edits, identity, legacy, planning_host, refresh, retained,
     run::{self, Run},
     running, stored,
 };
 use super::{
     actions::has_permits,
-    permits::to_plan,
+    permits::to_permits,
     publication::{self, Destination, PublicationRecord},
 };
 use crate::isolation::isolation;
@@ -357,7 +357,7 @@ impl ConfigurationSources<'_> {
             }
         };
         check_retention_is_supported(replica, &difference)?;
-        let mut actions = PlannedActions::default();
+        let mut work = ExplicitWork::default();
         if let Some((current, stack)) = base {
             running::check(replica, stack, plan, &difference)?;
             if let Some(edit) = &plan.edit {
@@ -367,17 +367,19 @@ impl ConfigurationSources<'_> {
             }
             check_removals(replica, current, &difference)?;
             check_deletions_are_planned(replica, stack, &plan.instances, &difference)?;
-            actions = planned_actions(replica, stack, plan, &difference)?;
-            actions.host = plan.new_host.as_deref().map(Into::into);
+            work = explicit_work(replica, stack, plan, &difference);
         }
         difference.consent = if has_permits(replica) {
+            check_size(&work.steps)?;
             let stored = base.map_or(&[][..], |(_, stack)| &stack.instances);
-            let mut permits = to_plan(plan, stored, actions);
+            let mut permits = to_permits(plan, stored, work);
             for read in &plan.refreshed {
                 permits.items.push(refresh::item(replica, read)?);
             }
             Consent::Permits(Box::new(permits))
         } else {
+            let stack = base.map(|(_, stack)| stack);
+            let actions = legacy::planned_actions(plan, stack, &difference, work)?;
             Consent::Actions(Box::new(actions))
         };
         Ok(difference)

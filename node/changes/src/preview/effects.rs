@@ -163,7 +163,7 @@ impl Planner<'_> {
             };
             let keeps_tainted = state
                 .stack(stack)
-                .is_some_and(|stack| stack.row.is_configuration());
+                .is_some_and(|stack| stack.row.semantics().retains_tainted);
             let all = resource
                 .current
                 .into_iter()

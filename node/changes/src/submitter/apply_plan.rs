@@ -9,7 +9,7 @@ use anneal_statemachine::{
     StateMachine,
     command::{
         Approval, CommandKind, Consent, Difference, DriftObservation, MAX_APPROVALS_PER_ENTRY,
-        ObserveItem, Plan,
+        ObserveItem, PlanPermits,
     },
     id::{InstanceId, RequestId, StackId},
     level::Feature,
@@ -89,7 +89,7 @@ impl Submitter {
         let (mut before, mut after) = (effects.observed_before, effects.observed_after);
         before.retain(is_undirected);
         after.retain(is_undirected);
-        difference.consent = Consent::Permits(Box::new(Plan {
+        difference.consent = Consent::Permits(Box::new(PlanPermits {
             items,
             configuration: None,
             template_order: effects.order,

@@ -3,7 +3,7 @@
 use crate::submission::{SubmitError, check_prevent_destroy};
 use anneal_proto::v1;
 use anneal_statemachine::{
-    command::{Change, Consent, Difference, Plan},
+    command::{Change, Consent, Difference, PlanPermits},
     id::{RequestId, Revision},
 };
 
@@ -26,9 +26,9 @@ impl Submitter {
         self.check_deletion(context).await?;
         let mut context = context.clone();
         if effects.edits_deletes {
-            removal.consent = Consent::Permits(Box::new(Plan {
+            removal.consent = Consent::Permits(Box::new(PlanPermits {
                 items: effects.items,
-                ..Plan::default()
+                ..PlanPermits::default()
             }));
             let first = ChangeContext {
                 request: RequestId(*uuid::Uuid::now_v7().as_bytes()),

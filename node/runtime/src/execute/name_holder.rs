@@ -59,7 +59,8 @@ pub(super) fn identify(
 
 fn predecessor(state: &StateMachine, assignment: &AssignmentView) -> Option<Predecessor> {
     // The plan of a Terraform configuration orders its own deletions.
-    if state.stack(assignment.stack)?.row.is_configuration() {
+    let semantics = state.stack(assignment.stack)?.row.semantics();
+    if semantics.plan_orders_actions {
         return None;
     }
     let policy = state.resource(assignment.resource)?.policy;

@@ -13,7 +13,9 @@ use anneal_provider_core::{
     Values, is_hosted, own_id,
 };
 use anneal_statemachine::id::{InstanceId, ResourceId, Text};
-use anneal_statemachine::{StateMachine, digest::Digest, row::Action, view::InstanceView};
+use anneal_statemachine::{
+    StateMachine, digest::Digest, row::Action, semantics::StackSemantics, view::InstanceView,
+};
 use anneal_store::replica::{Replica, Rows};
 use serde_json::Value as Json;
 
@@ -35,8 +37,7 @@ struct Candidate {
     resource: ResourceId,
     definition: Digest,
     physical_id: Text,
-    /// A `.tf` stack reaches all of a resource's objects through the latest `provider` block.
-    is_configuration: bool,
+    semantics: &'static StackSemantics,
 }
 
 /// The stored and the current state of an instance's object.
@@ -91,7 +92,7 @@ fn with_same_id(state: &StateMachine, id: InstanceId) -> Option<(Candidate, Vec<
             resource: instance.row.resource,
             definition: instance.row.definition,
             physical_id: instance.row.physical_id.clone()?,
-            is_configuration: stack.row.is_configuration(),
+            semantics: stack.row.semantics(),
         })
     };
     let current = state.resource(own.row.resource)?.current;
@@ -100,7 +101,8 @@ fn with_same_id(state: &StateMachine, id: InstanceId) -> Option<(Candidate, Vec<
     // with `create_before_destroy`.
     let policy = state.resource(own.row.resource)?.policy;
     let deletes_last = policy.is_some_and(|policy| !policy.replacement.deletes_first(true));
-    let may_be_shared = !stack.row.deleting && (deletes_last || !stack.row.is_configuration());
+    let may_be_shared =
+        !stack.row.deleting && (deletes_last || !stack.row.semantics().plan_orders_actions);
     let namesakes = may_be_shared.then(|| state.namesakes(id, shared_id));
     let namesakes = (namesakes.into_iter().flatten())
         .filter_map(|other| state.instance(other))
@@ -127,7 +129,8 @@ async fn reason_to_keep(
         if own.resource != other.resource && config(replica, own)? != config(replica, other)? {
             continue;
         }
-        if (own.is_configuration || endpoint(replica, own)? == endpoint(replica, other)?)
+        if (own.semantics.uses_latest_provider_block
+            || endpoint(replica, own)? == endpoint(replica, other)?)
             && let Some(old) = read(replica, ctx, request, own).await?
             && let Some(new) = read(replica, ctx, request, other).await?
         {
@@ -139,7 +142,9 @@ async fn reason_to_keep(
                 .unwrap_or_default();
             match compare(source, &old, &new) {
                 Sameness::Same => return Ok(Some(KEPT_AS_SAME)),
-                Sameness::Unknown if may_have_replaced && !own.is_configuration => {
+                Sameness::Unknown
+                    if may_have_replaced && own.semantics.keeps_possibly_shared_object =>
+                {
                     reason = Some(KEPT_AS_UNKNOWN);
                 }
                 Sameness::Unknown | Sameness::Different => {}

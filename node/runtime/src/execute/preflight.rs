@@ -296,7 +296,7 @@ pub(crate) fn check_and_snapshot(
             && row.signal_wait.is_none(),
         is_approved: machine.is_replacement_approved(instance),
         adopts_drift: (stack.row.last_action).is_some_and(|last| last.action == StackAction::Adopt)
-            && !stack.row.is_configuration()
+            && stack.row.semantics().adopts_drift
             && machine.drift_policy(instance) == Some(DriftPolicy::Report),
         traits: row.traits,
         tainted: row.tainted,

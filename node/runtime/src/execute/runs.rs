@@ -21,7 +21,7 @@ pub(crate) async fn current(
     if !replica.read(|state| {
         state
             .stack(stack)
-            .is_some_and(|it| it.row.is_configuration())
+            .is_some_and(|it| it.row.semantics().applies_in_runs)
     }) {
         return Run::default();
     }

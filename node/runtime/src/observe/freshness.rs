@@ -40,7 +40,8 @@ impl Freshness {
             let row = state.stack(stack)?.row;
             // Below that level, the log would not tell of failed scans.
             let is_recorded = state.feature_level() >= Feature::Verification.since();
-            (is_recorded && row.is_configuration()).then(|| recorded_ms(cluster_id, stack, row))?
+            (is_recorded && row.semantics().plans_rely_on_drift_checks)
+                .then(|| recorded_ms(cluster_id, stack, row))?
         });
         self.latest_ms(stack, recorded, wall_ms())
     }

@@ -2,7 +2,7 @@
 
 use anneal_proto::log::v1 as proto;
 use anneal_statemachine::{
-    command::{ConfigurationSteps, Directive, Plan, PlanItem, Refresh},
+    command::{ConfigurationSteps, Directive, PlanItem, PlanPermits, Refresh},
     id::{InstanceId, Revision},
     row::{ActionSet, Grant, GrantSource, StackPermits},
 };
@@ -73,7 +73,7 @@ pub(super) fn read_stack_permits(permits: Option<proto::StackPermits>) -> StackP
     }
 }
 
-pub(super) fn plan(plan: &Plan) -> proto::Plan {
+pub(super) fn plan(plan: &PlanPermits) -> proto::Plan {
     proto::Plan {
         items: plan.items.iter().map(item).collect(),
         template_order: plan.template_order.iter().map(consent::step).collect(),
@@ -87,7 +87,7 @@ pub(super) fn plan(plan: &Plan) -> proto::Plan {
     }
 }
 
-pub(super) fn read_plan(plan: proto::Plan) -> Result<Plan, DecodeError> {
+pub(super) fn read_plan(plan: proto::Plan) -> Result<PlanPermits, DecodeError> {
     let read_steps = |steps: proto::ConfigurationSteps| {
         Ok::<_, DecodeError>(ConfigurationSteps {
             order: consent::read_steps(steps.order)?,
@@ -96,7 +96,7 @@ pub(super) fn read_plan(plan: proto::Plan) -> Result<Plan, DecodeError> {
             home: steps.home.map(super::host::read_planned_home).transpose()?,
         })
     };
-    Ok(Plan {
+    Ok(PlanPermits {
         items: read_items(plan.items)?,
         template_order: consent::read_steps(plan.template_order)?,
         is_from_heat: plan.is_from_heat,

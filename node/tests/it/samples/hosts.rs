@@ -4,7 +4,7 @@
 use anneal_statemachine::{
     command::{
         ActionResult, Change, CommandKind, ConfigurationSteps, Consent, Difference, HostCommand,
-        Plan, PlannedHome, ProbeResult, StackOptions,
+        PlanPermits, PlannedHome, ProbeResult, StackOptions,
     },
     id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
@@ -48,7 +48,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         to: "host-b".into(),
         staying: vec![ResourceId(4)],
     };
-    let plan = Plan {
+    let plan = PlanPermits {
         configuration: Some(ConfigurationSteps {
             home: Some(PlannedHome {
                 host: "host-a".into(),
@@ -56,7 +56,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
             }),
             ..ConfigurationSteps::default()
         }),
-        ..Plan::default()
+        ..PlanPermits::default()
     };
     let planned = change(Change::Update {
         base: Revision(4),

@@ -3,9 +3,9 @@
 use anneal_statemachine::{
     command::{
         ActionResult, Change, CommandKind, ConfigurationSteps, Consent, ConsentScope, Difference,
-        Directive, DriftObservation, ErrorClass, Failure, ObserveItem, Plan, PlanItem, PlannedStep,
-        Refresh, RegisterEngine, ReportItem, RetryPolicy, ScanResult, StagePart, StepActions,
-        Value,
+        Directive, DriftObservation, ErrorClass, Failure, ObserveItem, PlanItem, PlanPermits,
+        PlannedStep, Refresh, RegisterEngine, ReportItem, RetryPolicy, ScanResult, StagePart,
+        StepActions, Value,
     },
     id::{InstanceId, ResourceId, Revision, StackId, Token},
     row::{
@@ -79,9 +79,9 @@ fn ordered_template_change(group: u32) -> CommandKind {
         after: Vec::new(),
         group,
     };
-    let plan = Plan {
+    let plan = PlanPermits {
         template_order: vec![step],
-        ..Plan::default()
+        ..PlanPermits::default()
     };
     let difference = Difference {
         consent: Consent::Permits(Box::new(plan)),
@@ -102,7 +102,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         home: None,
     };
     let difference = Difference {
-        consent: Consent::Permits(Box::new(Plan {
+        consent: Consent::Permits(Box::new(PlanPermits {
             items: items(),
             configuration: Some(steps),
             template_order: Vec::new(),

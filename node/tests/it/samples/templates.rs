@@ -3,7 +3,8 @@
 
 use anneal_statemachine::{
     command::{
-        ActionResult, Change, CommandKind, Consent, Difference, ErrorClass, Failure, Plan, Sender,
+        ActionResult, Change, CommandKind, Consent, Difference, ErrorClass, Failure, PlanPermits,
+        Sender,
     },
     id::{InstanceId, ResourceId, Revision, StackId},
     row::{ActionSet, Grant, GrantSource, PendingStep, RowKey, RowValue},
@@ -21,9 +22,9 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
         }))
     };
     let template = |sender| update(Consent::Template(sender));
-    let plan = Plan {
+    let plan = PlanPermits {
         is_from_heat: true,
-        ..Plan::default()
+        ..PlanPermits::default()
     };
     let planned_deletion = CommandKind::ChangeStack(change(Change::Delete {
         base: Some(Revision(4)),

@@ -1,14 +1,15 @@
 //! Specifies what a command permits Anneal to do to stateful objects.
 
-use crate::command::{Plan, PlannedStep};
+use crate::command::{PlanPermits, PlannedStep};
 use crate::id::{InstanceId, Text};
+use crate::semantics::StackSemantics;
 
 /// Maximum number of instances in an [`Approval`], so that applying one log entry stays fast. The
 /// proposer splits a longer list over several `Approve` commands.
 pub const MAX_APPROVALS_PER_ENTRY: usize = 1_000;
 
-/// Maximum number of instances in [`PlannedActions`], which are applied in a single log entry. A
-/// [`Plan`] has no such limit.
+/// Maximum number of instances in [`PlannedActions`], which are applied in a single log entry.
+/// [`PlanPermits`] has no such limit.
 pub const MAX_PLANNED_ACTIONS: usize = 5_000;
 
 /// The actions that a stack change permits.
@@ -21,7 +22,7 @@ pub enum Consent {
     /// earlier changes left unfinished or held. Used for a submission without a plan.
     Template(Sender),
     /// Permits exactly the actions that a plan lists.
-    Permits(Box<Plan>),
+    Permits(Box<PlanPermits>),
     /// Permits in-place updates, and undoing the creates and deletes of the stack's unfinished
     /// change. Used for an automatic rollback, and for a rollback that names no revision.
     Rollback,
@@ -183,13 +184,13 @@ impl Consent {
         }
     }
 
-    /// Returns whether the change is the plan of a Terraform configuration. The state machine does
-    /// not check whether such a change removes protected resources, because the planner has done so.
-    pub fn is_configuration(&self) -> bool {
-        match self {
+    /// Returns the policies that apply to the change itself. Only the plan of a Terraform
+    /// configuration has those of a configuration.
+    pub fn semantics(&self) -> &'static StackSemantics {
+        StackSemantics::of(match self {
             Consent::Permits(plan) => plan.configuration.is_some(),
             other => other.actions().is_some(),
-        }
+        })
     }
 
     /// Returns the `ConsentScope` that corresponds to this variant.

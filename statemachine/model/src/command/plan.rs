@@ -6,9 +6,9 @@ use crate::command::{PlannedStep, Value};
 use crate::id::{InstanceId, Text};
 use bytes::Bytes;
 
-/// An applied plan. Replaces all unused permits of its stack.
+/// What an applied plan permits. Replaces all unused permits of its stack.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Plan {
+pub struct PlanPermits {
     /// The actions that the plan showed. A large plan sends its items in staged parts instead.
     pub items: Vec<PlanItem>,
     /// Present if the stack is a Terraform configuration.

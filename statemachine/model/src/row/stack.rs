@@ -4,6 +4,7 @@ use crate::command::{ConsentScope, Import, PlannedStep, StackAction, StackOption
 use crate::digest::Digest;
 use crate::id::{InstanceId, RequestId, ResourceId, Revision, Text};
 use crate::row::{Home, StackConsent, StackPermits};
+use crate::semantics::StackSemantics;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The persisted state of a stack.
@@ -175,8 +176,16 @@ impl StackRow {
     }
 
     /// Returns whether the stack is a Terraform configuration, which changes only through plans.
+    /// Rules read [`Self::semantics`] instead.
+    #[inline]
     pub fn is_configuration(&self) -> bool {
         (self.consent.plan.as_ref()).is_some_and(|plan| !plan.is_template)
+    }
+
+    /// Returns the policies of this kind of stack.
+    #[inline]
+    pub fn semantics(&self) -> &'static StackSemantics {
+        StackSemantics::of(self.is_configuration())
     }
 
     /// Returns whether a later log entry must examine any instance or resource.

@@ -177,7 +177,7 @@ pub(crate) fn check_difference(
     check_new_imports(state, Some(id), difference)?;
     check_planned_actions(state, &difference.consent)?;
     let mut compared = compare_difference(state, Some(id), difference);
-    if difference.consent.is_configuration() {
+    if difference.consent.semantics().planner_checks_protection {
         compared.protection_violation = None;
     }
     let declared = check_compared(state, compared, cause)?;

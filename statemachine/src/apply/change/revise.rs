@@ -83,16 +83,15 @@ impl ApplyContext<'_> {
             row.options = options.clone();
             if has_changed {
                 self.wake_cascades(id);
-            }
-            if has_changed && self.state.has(Feature::Permits) && !self.state.stack(id).converged {
-                self.wake_unwanted(id);
-                self.review_resources(id, 0);
+                self.update_grants(GrantUpdate::ProtectionChanged(id));
             }
             self.wake_held(id);
         }
         self.renew_publication(id);
         // Scaling or patching a template must not release an object whose data is still to be copied.
-        if cause != RevisionCause::Declared || self.state.stack(id).row.is_configuration() {
+        if cause != RevisionCause::Declared
+            || self.state.stack(id).row.semantics().plan_orders_actions
+        {
             self.cancel_order(id);
         }
         self.accept_consent(id, &difference.consent);

@@ -4,12 +4,11 @@ use crate::command::{ErrorClass, Hook, ReportedObject, Value};
 use crate::context::ApplyContext;
 use crate::digest::fingerprint;
 use crate::event::EventKind;
-use crate::holder::is_untracked_create;
 use crate::hook;
 use crate::id::{InstanceId, RetrySubject, Token};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::permit::{Evidence, GrantUpdate, Permit};
+use crate::permit::{Evidence, GrantUpdate, Permit, rule_set};
 use crate::row::{Action, AssignmentRow, AttributeRow, ObservedState, Output, RowKey, RowValue};
 use crate::rules::failure::FailedAttempt;
 use crate::signal;
@@ -194,10 +193,7 @@ impl ApplyContext<'_> {
             physical_id: physical_id.into(),
             instance: holder.0,
         };
-        if self.state.has(Feature::Permits)
-            && is_untracked_create(&self.state.instance(id).row)
-            && !self.state.is_importing_by_id(id)
-        {
+        if rule_set(self.state).may_have_duplicated(self.state, id) {
             // Names need not be unique, so the lost call may have created a second object.
             self.await_resolution(id, message);
             return true;
@@ -342,7 +338,7 @@ fn is_verification(state: &State, id: InstanceId, assignment: &AssignmentRow) ->
     let stack = &state.stack(resource.row.stack).row;
     // A later plan or a removal may have voided the permit with which the call started.
     assignment.action == Action::Update
-        && stack.is_configuration()
+        && stack.semantics().updates_need_plan
         && stack.consent.planned_at < assignment.token.0
         && resource.definition() == Some(assignment.definition)
         && Permit::to_update(state, owner).is_none()

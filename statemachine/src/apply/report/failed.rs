@@ -5,9 +5,8 @@ use crate::command::{ErrorClass, Failure};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, RetrySubject, Text};
-use crate::level::Feature;
 use crate::message::Message;
-use crate::permit::{GrantUpdate, needs_grant};
+use crate::permit::{GrantUpdate, needs_grant, rule_set};
 use crate::row::{Action, AssignmentRow, ObservedState};
 use crate::rules::failure::FailedAttempt;
 use crate::state::State;
@@ -72,8 +71,7 @@ impl ApplyContext<'_> {
     fn on_delete_refused(&mut self, id: InstanceId, assignment: &AssignmentRow) {
         let owner = self.state.instance(id).row.resource;
         let stack = &self.state.stack(self.state.resource(owner).row.stack).row;
-        if assignment.first_delete && self.state.has(Feature::Permits) && !stack.is_configuration()
-        {
+        if rule_set(self.state).is_intact_after_refusal(stack, assignment) {
             self.edit(id, |row| {
                 row.delete_begun = false;
                 row.effect = None;
@@ -291,7 +289,8 @@ fn classify(
             ErrorClass::Final
         }
         Action::Update | Action::Delete
-            if failure.class == ErrorClass::Final && !stack.row.is_configuration() =>
+            if failure.class == ErrorClass::Final
+                && stack.row.semantics().retries_final_failures =>
         {
             ErrorClass::Transient
         }

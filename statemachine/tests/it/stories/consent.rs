@@ -1,8 +1,8 @@
 //! Scenario syntax for consent and approvals.
 
 use anneal_statemachine::command::{
-    Approval, Change, ChangeStack, CommandKind, CommitStaged, Consent, Directive, Plan, PlanItem,
-    PlannedHome, Refresh, Sender, StagePart,
+    Approval, Change, ChangeStack, CommandKind, CommitStaged, Consent, Directive, PlanItem,
+    PlanPermits, PlannedHome, Refresh, Sender, StagePart,
 };
 use anneal_statemachine::digest::blob_digest;
 use anneal_statemachine::id::{InstanceId, Revision, StackId};
@@ -88,7 +88,7 @@ pub(crate) fn parse(word: &str) -> Option<Consent> {
     match word.split_once('=').unwrap_or((word, "")) {
         ("plan", list) => Some(plan(list, "")),
         ("replace", list) => Some(plan("", list)),
-        (kind @ ("permits" | "tf"), list) => Some(Consent::Permits(Box::new(Plan {
+        (kind @ ("permits" | "tf"), list) => Some(Consent::Permits(Box::new(PlanPermits {
             items: list.split_terminator(',').map(plan_item).collect(),
             configuration: (kind == "tf").then(Default::default),
             template_order: Vec::new(),

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use anneal_statemachine::command::{
-    Change, CommandKind, ConfigurationSteps, Consent, Directive, Plan, PlanItem, PlannedStep,
-    StepActions,
+    Change, CommandKind, ConfigurationSteps, Consent, Directive, PlanItem, PlanPermits,
+    PlannedStep, StepActions,
 };
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::ActionSet;
@@ -33,7 +33,7 @@ fn union(actions: impl IntoIterator<Item = ActionSet>) -> ActionSet {
 pub(super) fn complete_plan(model: &ReferenceModel, stack: &str) -> Consent {
     let stack = stack_named(model, stack).expect("the stack should exist");
     let item = |name| PlanItem::new(name, union(ACTIONS));
-    Consent::Permits(Box::new(Plan {
+    Consent::Permits(Box::new(PlanPermits {
         items: names(stack, model).map(item).collect(),
         configuration: Some(ConfigurationSteps::default()),
         template_order: Vec::new(),
@@ -80,7 +80,8 @@ fn deletions_last(model: &ReferenceModel, declaration: &ExpectedDeclaration) -> 
 }
 
 impl Sim {
-    /// If the cluster has permits, replaces the plan of the change in `entries` with a [`Plan`].
+    /// If the cluster has permits, replaces the plan of the change in `entries` with
+    /// [`PlanPermits`].
     pub(super) fn convert_plan(
         &mut self,
         entries: &mut [CommandKind],
@@ -129,7 +130,7 @@ impl Sim {
                 }
             }
         }
-        difference.consent = Consent::Permits(Box::new(Plan {
+        difference.consent = Consent::Permits(Box::new(PlanPermits {
             items,
             configuration,
             template_order,
