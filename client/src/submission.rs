@@ -230,6 +230,10 @@ impl Submission {
             template_link: plan.template_link.clone(),
             is_for_viewers: plan.is_for_viewers,
             note: None,
+            stored_source: false,
+            downstream: None,
+            returns_outputs: false,
+            planned_sources: Vec::new(),
             is_auto_approved: plan.is_auto_approved,
             reports_progress: false,
         }

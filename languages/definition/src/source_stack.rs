@@ -63,6 +63,8 @@ pub struct OutputValue {
     /// from a HOT template.
     pub ty: Json,
     pub is_sensitive: bool,
+    /// JSON pointers to the parts of a planned `value` that are not known yet, and so are null.
+    pub unknown: Vec<String>,
 }
 
 /// A stack that supplies outputs to another stack, called the consumer. Tracks which outputs are
@@ -154,16 +156,17 @@ impl SourceStack {
 
     /// Compares the outputs that were read earlier with their `current` values. Returns the names
     /// of the changed outputs, or `None` if nothing changed. An unavailable output counts as
-    /// unchanged.
+    /// unchanged, and an output with unknown parts as changed.
     ///
     /// If all outputs were read, a new output also counts as a change. Its name is omitted, to
     /// avoid revealing it to users who have no access to the source stack.
     pub fn changes(&self, current: &SourceOutputs) -> Option<Vec<String>> {
         let is_changed = |name: &&String| {
             let pair = (self.outputs.get(*name), current.get(*name));
-            comparable(pair.0)
-                .zip(comparable(pair.1))
-                .is_some_and(|(old, new)| old != new)
+            matches!(pair.1, Some(SourceOutput::Known(it)) if !it.unknown.is_empty())
+                || comparable(pair.0)
+                    .zip(comparable(pair.1))
+                    .is_some_and(|(old, new)| old != new)
         };
         let used = self.used.borrow();
         let changed: Vec<_> = used.iter().filter(is_changed).cloned().collect();
@@ -216,6 +219,7 @@ impl SourceStack {
                 ty: entry["type"].clone(),
                 // Release 0.3.0 stored a public output among the secrets if its input had one.
                 is_sensitive: secret.is_some() && entry["unmarked"] != true,
+                unknown: Vec::new(),
             });
             let output = known.map_or(SourceOutput::Withheld, SourceOutput::Known);
             (name.clone(), output)
@@ -272,6 +276,7 @@ mod tests {
                     value: text.into(),
                     ty: "string".into(),
                     is_sensitive: *name == "password",
+                    unknown: Vec::new(),
                 }),
             };
             ((*name).to_owned(), output)

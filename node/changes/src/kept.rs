@@ -227,7 +227,8 @@ impl KeptPreviews {
 fn digest(received: &ReceivedSubmission) -> blake3::Hash {
     let mut header = received.header.clone();
     (header.request_id, header.plan_id) = (String::new(), None);
-    header.reports_progress = false;
+    (header.reports_progress, header.returns_outputs) = (false, false);
+    header.downstream = None;
     if let Some(settings) = &mut header.configuration {
         (settings.color, settings.terraform_json) = (false, false);
         settings.extra_documents.clear();

@@ -217,6 +217,9 @@ pub enum Feature {
     JobRuns,
     /// Enables `Difference::record` and `RevisionRow::follows_unfinished`.
     RevisionRecords,
+    /// Enables `StackOptions::source` and `StackOptions::reviews_when_out_of_date`. Members honour
+    /// the planned outputs in a preview.
+    LinkedStacks,
 }
 
 impl Feature {
@@ -291,7 +294,8 @@ impl Feature {
             | Self::QuotedSecrets
             | Self::RestoredFlag
             | Self::JobRuns
-            | Self::RevisionRecords => 4,
+            | Self::RevisionRecords
+            | Self::LinkedStacks => 4,
         }
     }
 }

@@ -178,6 +178,9 @@ pub fn merge_options(given: Option<v1::StackOptions>, before: StackOptions) -> S
         uuid_tag: before.uuid_tag,
         publishes_state: before.publishes_state,
         lacks_check_credentials: before.lacks_check_credentials,
+        source: before.source,
+        reviews_when_out_of_date: (given.review_when_out_of_date)
+            .unwrap_or(before.reviews_when_out_of_date),
     }
 }
 

@@ -314,6 +314,8 @@ pub(super) fn options(options: &StackOptions) -> proto::StackOptions {
         uuid_tag: options.uuid_tag,
         publishes_state: options.publishes_state,
         lacks_check_credentials: options.lacks_check_credentials,
+        source: options.source.as_ref().map(digest),
+        reviews_when_out_of_date: options.reviews_when_out_of_date,
     }
 }
 
@@ -336,6 +338,8 @@ pub(super) fn read_options(options: proto::StackOptions) -> Result<StackOptions,
         uuid_tag: options.uuid_tag,
         publishes_state: options.publishes_state,
         lacks_check_credentials: options.lacks_check_credentials,
+        source: read_optional_digest(options.source)?,
+        reviews_when_out_of_date: options.reviews_when_out_of_date,
     })
 }
 

@@ -187,9 +187,11 @@ impl SharedState {
     }
 
     fn publish(&self, changes: AppliedChanges) {
-        self.applied.send_replace(changes.index);
-        // Sending only fails if there are no subscribers.
+        let index = changes.index;
+        // Whoever sees the new index can also receive the changes. Sending only fails if there are no
+        // subscribers.
         let _ = self.changes.send(Arc::new(changes));
+        self.applied.send_replace(index);
     }
 
     /// Applies entries from the front of `group` until the group is empty or the lock has been held

@@ -407,6 +407,10 @@ pub struct StackOptions {
     pub publishes_state: bool,
     /// Whether the stack's runs bring their own credentials, and drift checks have none.
     pub lacks_check_credentials: bool,
+    /// The bundle of stored files from which a configuration can be planned without a checkout.
+    pub source: Option<Digest>,
+    /// Whether the leader requests a review when the outputs that the stack reads have changed.
+    pub reviews_when_out_of_date: bool,
 }
 
 impl StackOptions {
@@ -442,6 +446,8 @@ impl Default for StackOptions {
             uuid_tag: None,
             publishes_state: false,
             lacks_check_credentials: false,
+            source: None,
+            reviews_when_out_of_date: false,
         }
     }
 }

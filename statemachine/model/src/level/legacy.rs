@@ -135,6 +135,12 @@ impl CommandKind {
         {
             options.lacks_check_credentials = false;
         }
+        if level < Feature::LinkedStacks.since()
+            && let Some(difference) = difference_of(&mut self)
+            && let Some(options) = &mut difference.options
+        {
+            (options.source, options.reviews_when_out_of_date) = (None, false);
+        }
         if level < Feature::UnprovenLeftovers.since() {
             downgrade_unproven_leftovers(&mut self);
         }

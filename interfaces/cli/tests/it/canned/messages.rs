@@ -50,6 +50,7 @@ pub(crate) fn stack(name: &str) -> Result<v1::Stack, Status> {
             parallelism: Some(0),
             protect: Some(true),
             allow_destructive_repair: Some(false),
+            review_when_out_of_date: None,
         }),
         settled_revision: 2,
         description: "A web site".into(),

@@ -74,6 +74,7 @@ pub(super) fn outputs(state: &[u8]) -> Result<SourceStack, String> {
             value,
             ty: output.kind,
             is_sensitive: output.sensitive,
+            unknown: Vec::new(),
         };
         (name, SourceOutput::Known(output))
     });
