@@ -17,10 +17,7 @@ pub fn record(
     secrets: &[String],
     limit: usize,
 ) -> v1::RecordedPlan {
-    let affected = || {
-        let all = resources.iter().filter(|it| !it.nests);
-        all.filter(|it| it.action != "unchanged" || it.delete_replaced > 0)
-    };
+    let affected = || resources.iter().filter(|it| is_affected(it));
     let is_new = |resource: &&v1::PreviewResource| resource.action == "create";
     let ordered = (affected().filter(|it| !is_new(it))).chain(affected().filter(is_new));
     let mut remaining = limit;
@@ -44,6 +41,13 @@ pub fn record(
         omitted: (affected().count() - kept.len()) as u64,
         resources: kept,
     }
+}
+
+/// Returns whether the plan acts on `resource`, or may have to.
+pub fn is_affected(resource: &v1::PreviewResource) -> bool {
+    let may_lose_object = resource.may_be_replaced || resource.may_be_deleted;
+    !resource.nests
+        && (resource.action != "unchanged" || resource.delete_replaced > 0 || may_lose_object)
 }
 
 /// Returns the action on `resource`, without any value.

@@ -60,10 +60,12 @@ impl Api {
             self.replica
                 .read(|state| snapshot_stack(state, *id, now_ms))
         });
+        let mut stacks: Vec<_> = snapshot
+            .map(|snapshot| self.list_entry(snapshot, message.describe, permit))
+            .collect();
+        self.add_review_fields(&mut stacks);
         Ok(v1::ListStacksReply {
-            stacks: snapshot
-                .map(|snapshot| self.list_entry(snapshot, message.describe, permit))
-                .collect(),
+            stacks,
             next_page_token,
         })
     }
@@ -78,6 +80,7 @@ impl Api {
         let mut stack = v1::Stack {
             description: head.unwrap_or_default().description,
             out_of_date: self.changed_sources(StackId(snapshot.stack.id)),
+            sources: self.links.sources_of(StackId(snapshot.stack.id)),
             ..snapshot.stack
         };
         let disclosure = if permit

@@ -13,6 +13,7 @@ mod check;
 mod cluster;
 mod coded;
 mod deployments;
+mod downstream;
 mod event_message;
 mod events;
 mod explain;
@@ -22,7 +23,6 @@ mod external_reference;
 mod filter;
 #[cfg(test)]
 mod fixtures;
-mod floating_ips;
 mod forget_host;
 mod forward;
 mod graph;
@@ -30,6 +30,7 @@ mod group_history;
 mod history;
 mod in_progress;
 mod level;
+mod links;
 mod list;
 mod logs;
 mod namespaces;
@@ -84,7 +85,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 
 pub use self::export::export_with_secrets;
-use self::source_stacks::SummaryCache;
+use self::links::Links;
 use crate::{access::sessions::Sessions, overview::OverviewCache};
 
 /// Maximum size of an incoming message, in bytes. The largest legitimate message is a 1 MiB
@@ -102,9 +103,8 @@ pub(crate) struct Api {
     pub(crate) observer: tokio_watch::Receiver<Option<Observer>>,
     /// Cached stack overviews, shared by all clients.
     pub(crate) overviews: OverviewCache,
-    /// Caches each stack's Terraform backend, and whether the stack reads the outputs of other
-    /// stacks.
-    pub(crate) summaries: SummaryCache,
+    /// Which stacks read which, and the Terraform states that they stand for.
+    pub(crate) links: Links,
     /// Held while a review is stored, so that concurrent requests cannot exceed a limit together.
     pub(crate) review_insertions: Arc<tokio::sync::Mutex<()>>,
     /// The member's data directory.
@@ -159,13 +159,13 @@ pub fn mount(
     observer: tokio_watch::Receiver<Option<Observer>>,
 ) {
     let mut api = Api {
+        links: Links::new(context.replica.clone()),
         replica: context.replica,
         registry: Arc::new(context.providers),
         frontend: Arc::clone(&context.frontend),
         submitter,
         observer,
         overviews: OverviewCache::default(),
-        summaries: SummaryCache::default(),
         review_insertions: Arc::default(),
         data_dir: context.data_dir,
         host: context.host,
@@ -178,7 +178,14 @@ pub fn mount(
     };
     let output_reader = Arc::new(api.clone());
     api.submitter = api.submitter.with_output_reader(output_reader);
+    // Local state is open only while a command runs, and that command must not plan other stacks.
+    if api.stack_gate.is_none() {
+        let reviewer = reviews::out_of_date::run(api.clone());
+        tokio::spawn(api.stop.clone().run_until_cancelled_owned(reviewer));
+    }
     let precompute = api.overviews.clone().prefetch_layouts(api.replica.clone());
+    let index = api.links.clone().follow();
+    tokio::spawn(context.stop.clone().run_until_cancelled_owned(index));
     tokio::spawn(context.stop.run_until_cancelled_owned(precompute));
     routes
         .add_service(StacksServer::new(api.clone()).max_decoding_message_size(MESSAGE_LIMIT))

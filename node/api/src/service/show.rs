@@ -54,6 +54,8 @@ impl Api {
         }
         self.add_provider_details(&mut snapshot.stack, disclosure);
         snapshot.stack.out_of_date = self.changed_sources(id);
+        snapshot.stack.sources = self.links.sources_of(id);
+        self.add_review_fields(std::slice::from_mut(&mut snapshot.stack));
         snapshot.stack.publication = self.replica.read(|state| publication::describe(state, id));
         if is_status_only {
             let (stack, _) = stack::describe(snapshot, &self.replica).map_err(to_status)?;

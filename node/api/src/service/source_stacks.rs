@@ -4,51 +4,14 @@
 //! Outputs are rendered exactly as for the `Outputs` call, so a submission can read no more than
 //! its caller can.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
-
 use anneal_changes::configuration::publication::{self, PublishedRevision};
-use anneal_changes::submission::{OutputReader, SourceSelector, read_head, read_parameters};
-use anneal_definition::{
-    ParameterValues,
-    source_stack::{
-        BACKEND, IMPORTED_STATE, OutputValue, SourceOutput, SourceOutputs, SourceStack, is_record,
-    },
-};
+use anneal_changes::submission::{OutputReader, SourceSelector, read_head};
+use anneal_definition::source_stack::{OutputValue, SourceOutput, SourceOutputs, SourceStack};
 use anneal_proto::{stored::v1 as stored, v1};
-use anneal_statemachine::{
-    StateMachine, access::Role, digest::Digest, id::StackId, level::Feature, row::StackRow,
-};
-use bytes::Bytes;
+use anneal_statemachine::{StateMachine, access::Role, id::StackId, level::Feature};
 
-use super::Api;
+use super::{Api, downstream, links};
 use crate::access::disclosure::Disclosure;
-
-/// The cache of output summaries is cleared when it reaches this many entries. An entry takes about
-/// 150 bytes.
-const MAX_SUMMARIES: usize = 200_000;
-
-/// Caches the `Summary` of each stack's stored parameters, keyed by their digest. Avoids rereading
-/// the parameters whenever stacks are listed or looked up by Terraform backend. Clones share the
-/// cache.
-#[derive(Clone, Default)]
-pub(crate) struct SummaryCache(Arc<Mutex<HashMap<Digest, Summary>>>);
-
-impl SummaryCache {
-    fn lock(&self) -> MutexGuard<'_, HashMap<Digest, Summary>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// A stack's Terraform backend, and whether the stack reads the outputs of other stacks.
-#[derive(Clone)]
-struct Summary {
-    backend: Option<Arc<str>>,
-    imported_state: Option<Arc<str>>,
-    has_sources: bool,
-}
 
 /// A possible match when looking up the stack whose outputs a submission wants to read.
 struct Candidate {
@@ -70,7 +33,7 @@ impl Candidate {
     }
 }
 
-fn has_role(header: &v1::SubmitHeader, role: Role, namespace: &str) -> bool {
+pub(super) fn has_role(header: &v1::SubmitHeader, role: Role, namespace: &str) -> bool {
     header.grants.iter().any(|grant| {
         Role::from_name(&grant.role).is_some_and(|granted| granted >= role)
             && grant.namespace.as_ref().is_none_or(|it| it == namespace)
@@ -108,26 +71,29 @@ impl OutputReader for Api {
                  plan` in that stack's directory explains"
             ));
         }
-        let declared = self.declared_outputs(found.id);
-        let declared = declared.ok_or_else(|| format!("cannot read stack {}", found.name))?;
-        let reads_secrets = has_role(header, Role::Operator, &found.namespace);
-        let outputs = self.permitted_outputs(found.id, &declared, reads_secrets);
+        let reads_secrets = has_role(header, Role::Operator, namespace);
+        let mut planned = header.planned_sources.iter();
+        let outputs = match planned.find(|planned| planned.stack_id == found.id.0) {
+            Some(planned) if planned.is_destroyed => {
+                return Err(format!("stack {name} would be destroyed"));
+            }
+            Some(planned) => downstream::outputs::decode(planned, reads_secrets),
+            None => {
+                let declared = self.declared_outputs(found.id);
+                let declared = declared.ok_or_else(|| format!("cannot read stack {name}"))?;
+                self.permitted_outputs(found.id, &declared, reads_secrets)
+            }
+        };
         let source = SourceStack::new(found.namespace, found.name, found.id.0, outputs);
         Ok(Some(source))
     }
 
     fn imported_state(&self, id: u64) -> Option<String> {
-        Some(self.summary(StackId(id))?.imported_state?.to_string())
+        self.links.imported_state(StackId(id))
     }
 
     fn is_imported(&self, fingerprint: &str) -> bool {
-        let stacks: Vec<StackId> = self.replica.read(|state| {
-            let namespaces = state.namespaces();
-            let stacks = namespaces.flat_map(|namespace| state.stacks_after(namespace, ""));
-            stacks.collect()
-        });
-        let mut summaries = stacks.into_iter().filter_map(|id| self.summary(id));
-        summaries.any(|summary| summary.imported_state.as_deref() == Some(fingerprint))
+        !self.links.importers_of(fingerprint).is_empty()
     }
 
     fn is_outdated(&self, published: PublishedRevision<'_>) -> bool {
@@ -158,19 +124,11 @@ impl Api {
         header: &v1::SubmitHeader,
         backend: &str,
     ) -> Result<Option<Candidate>, String> {
-        let visible: Vec<StackId> = self.replica.read(|state| {
-            let namespaces = state.namespaces();
-            let namespaces = namespaces.filter(|it| has_role(header, Role::Viewer, it));
-            let stacks = namespaces.flat_map(|it| state.stacks_after(it, ""));
-            stacks.collect()
-        });
-        let declares_backend = |id: &StackId| {
-            let summary = self.summary(*id);
-            summary.is_some_and(|it| it.backend.as_deref() == Some(backend))
-        };
-        let matches = visible.into_iter().filter(declares_backend);
+        let matches = self.links.with_backend(backend).into_iter();
         let matches = matches.filter_map(|id| self.replica.read(|it| Candidate::of(it, id)));
-        let mut matches: Vec<_> = matches.collect();
+        let mut matches =
+            Vec::from_iter(matches.filter(|it| has_role(header, Role::Viewer, &it.namespace)));
+        matches.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
         if matches.iter().any(|it| it.namespace == header.namespace) {
             matches.retain(|it| it.namespace == header.namespace);
         }
@@ -211,27 +169,20 @@ impl Api {
         permitted.collect()
     }
 
+    /// Returns all outputs of stack `id`, with their secrets.
+    pub(super) fn current_outputs(&self, id: StackId) -> SourceOutputs {
+        self.permitted_outputs(id, &self.declared_outputs(id).unwrap_or_default(), true)
+    }
+
     /// Returns the stacks whose outputs have changed since the stack `id` read them.
     pub(crate) fn changed_sources(&self, id: StackId) -> Vec<v1::ChangedSource> {
-        let summary = self.summary(id).filter(|it| it.has_sources);
-        let Some((_, values)) = summary.and_then(|_| self.parameter_values(id)) else {
+        if self.links.sources_of(id).is_empty() {
+            return Vec::new();
+        }
+        let Ok(Some((_, values))) = links::parameters(&self.replica, id) else {
             return Vec::new();
         };
-        let mut changed = Vec::<v1::ChangedSource>::new();
-        for change in SourceStack::load_all(&values).filter_map(|it| self.source_change(&it)) {
-            // A configuration can refer to the same stack in several ways. List that stack only
-            // once, with all of its changed outputs.
-            let mut listed = changed.iter_mut();
-            match listed.find(|it| it.namespace == change.namespace && it.name == change.name) {
-                Some(listed) => {
-                    listed.outputs.extend(change.outputs);
-                    listed.outputs.sort();
-                    listed.outputs.dedup();
-                }
-                None => changed.push(change),
-            }
-        }
-        changed
+        merge_changes(SourceStack::load_all(&values).filter_map(|it| self.source_change(&it)))
     }
 
     fn source_change(&self, source: &SourceStack) -> Option<v1::ChangedSource> {
@@ -259,50 +210,32 @@ impl Api {
         })
     }
 
-    fn summary(&self, id: StackId) -> Option<Summary> {
-        let digest = self.replica.read(|state| state.stack(id)?.row.parameters)?;
-        if let Some(summary) = self.summaries.lock().get(&digest) {
-            return Some(summary.clone());
-        }
-        let (digest, values) = self.parameter_values(id)?;
-        let text = |name: &str| values.get(name)?.value.as_str().map(Arc::from);
-        let summary = Summary {
-            backend: text(BACKEND),
-            imported_state: text(IMPORTED_STATE),
-            has_sources: values.keys().any(|name| is_record(name)),
-        };
-        let mut summaries = self.summaries.lock();
-        if summaries.len() >= MAX_SUMMARIES {
-            summaries.clear();
-        }
-        summaries.insert(digest, summary.clone());
-        Some(summary)
-    }
-
-    fn parameter_values(&self, id: StackId) -> Option<(Digest, ParameterValues)> {
-        let (digest, bytes) = self.current_blob(id, |row| row.parameters)?;
-        Some((digest, read_parameters(&bytes).ok()?))
-    }
-
     fn declared_outputs(&self, id: StackId) -> Option<Vec<stored::Output>> {
-        let (_, bytes) = self.current_blob(id, |row| row.head)?;
+        let bytes = self.replica.read_then(
+            |state| state.stack(id)?.row.head,
+            |digest, rows| rows.blob(digest?).ok()?,
+        )?;
         Some(read_head(&bytes).ok()?.outputs)
     }
+}
 
-    /// Reads a blob of the stack's newest revision from a consistent snapshot.
-    fn current_blob(
-        &self,
-        id: StackId,
-        select: fn(&StackRow) -> Option<Digest>,
-    ) -> Option<(Digest, Bytes)> {
-        self.replica.read_then(
-            |state| select(state.stack(id)?.row),
-            |digest, rows| {
-                let digest = digest?;
-                Some((digest, rows.blob(digest).ok()??))
-            },
-        )
+/// Lists each stack once, because a configuration can refer to the same stack in several ways.
+pub(super) fn merge_changes(
+    changes: impl Iterator<Item = v1::ChangedSource>,
+) -> Vec<v1::ChangedSource> {
+    let mut merged = Vec::<v1::ChangedSource>::new();
+    for change in changes {
+        let mut listed = merged.iter_mut();
+        match listed.find(|it| it.namespace == change.namespace && it.name == change.name) {
+            Some(listed) => {
+                listed.outputs.extend(change.outputs);
+                listed.outputs.sort();
+                listed.outputs.dedup();
+            }
+            None => merged.push(change),
+        }
     }
+    merged
 }
 
 fn source_output(output: v1::Output, is_sensitive: bool) -> SourceOutput {
@@ -314,6 +247,7 @@ fn source_output(output: v1::Output, is_sensitive: bool) -> SourceOutput {
             value,
             ty: serde_json::from_str(&output.type_json).unwrap_or_default(),
             is_sensitive,
+            unknown: Vec::new(),
         }),
         Err(error) => SourceOutput::Unavailable(error.to_string()),
     }

@@ -24,7 +24,7 @@ use anneal_statemachine::{
 use anneal_store::replica::Replica;
 
 use self::reason::status_reason;
-use super::{coded::stack_reason, outputs::OutputRenderer};
+use super::{coded::stack_reason, outputs::OutputRenderer, submissions::stored_source_operation};
 use crate::overview::counts_to_proto;
 
 /// A `v1::Stack` whose outputs are not filled in yet. The output definitions are in the blob with
@@ -84,6 +84,9 @@ pub(crate) fn snapshot_stack(
         drifted: view.drifted as u64,
         sync: view.sync().as_str().to_owned(),
         missing: view.missing.total,
+        sources: Vec::new(),
+        open_review: String::new(),
+        review_problem: String::new(),
         held: view.held as u64,
         out_of_date: Vec::new(),
         verified_ms: view.row.verification.verified_ms,
@@ -128,7 +131,9 @@ pub(super) fn describe(
     let mut stack = snapshot.stack;
     let head = snapshot.head.map(|head| stored_head(replica, head));
     let head = head.transpose()?.unwrap_or_default();
-    stack.operations = Language::of(&head).operations();
+    let language = Language::of(&head);
+    let stored = stored_source_operation(replica, &stack, language);
+    stack.operations = language.operations().into_iter().chain(stored).collect();
     stack.cloudformation = !head.written.is_empty();
     stack.language = anneal_definition::head_language(&head.template).unwrap_or_default();
     stack.description = head.description;
@@ -232,5 +237,6 @@ pub(crate) fn options_to_proto(options: &StackOptions) -> v1::StackOptions {
         parallelism: Some(options.parallelism.unwrap_or_default()),
         protect: Some(options.protect),
         allow_destructive_repair: Some(options.allow_destructive_repair),
+        review_when_out_of_date: Some(true).filter(|_| options.reviews_when_out_of_date),
     }
 }

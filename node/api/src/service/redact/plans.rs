@@ -110,6 +110,14 @@ impl Redactor {
     fn plan_summary(&self, summary: &mut v1::PreviewSummary) {
         summary.warnings.iter_mut().for_each(|it| self.problem(it));
         self.text(&mut summary.description);
+        // The planned outputs carry this stack's values into the plans of its readers.
+        for reader in &mut summary.readers {
+            self.text(&mut reader.problem);
+            reader.warnings.iter_mut().for_each(|it| self.problem(it));
+            reader.deferred.iter_mut().for_each(|it| self.text(it));
+            let plans = reader.plan.iter_mut().chain(&mut reader.unrelated);
+            (plans.flat_map(|it| &mut it.resources)).for_each(|it| self.planned_resource(it));
+        }
         for parameter in &mut summary.parameters {
             self.json(&mut parameter.json);
         }

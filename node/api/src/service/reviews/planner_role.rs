@@ -22,7 +22,22 @@ impl Api {
         if !is_plan_only(&received.header) {
             return self.preview_as_leader(received).await;
         }
-        self.check_planner(&received)?;
+        self.restrict_to_caller(&mut received)?;
+        let header = received.header.clone();
+        let items = self.preview_as_leader(received).await;
+        let redactor = self.plan_redactor(&header).await?;
+        Ok(redactor.plan(items.map_err(|error| redactor.plan_error(&error))?))
+    }
+
+    /// If the caller may only plan, checks a preview and asks for the form that viewers may see.
+    pub(in crate::service) fn restrict_to_caller(
+        &self,
+        received: &mut ReceivedSubmission,
+    ) -> Result<(), Status> {
+        if !is_plan_only(&received.header) {
+            return Ok(());
+        }
+        self.check_planner(received)?;
         received.header.is_for_viewers = true;
         // The redactor would drop this document, which needs a full plan.
         if let Some(configuration) = &mut received.header.configuration {
@@ -31,10 +46,7 @@ impl Api {
                 .extra_documents
                 .retain(|kind| *kind != show_json);
         }
-        let header = received.header.clone();
-        let items = self.preview_as_leader(received).await;
-        let redactor = self.plan_redactor(&header).await?;
-        Ok(redactor.plan(items.map_err(|error| redactor.plan_error(&error))?))
+        Ok(())
     }
 
     /// Returns the redactor for the caller's preview, or `None` if the caller is an operator.
@@ -66,6 +78,23 @@ impl Api {
         let mut problems = problems.map_err(|error| redactor.plan_error(&error))?;
         problems.iter_mut().for_each(|it| redactor.problem(it));
         Ok(problems)
+    }
+
+    /// Rejects the `inputs` that a caller who may only plan adds to a stack's stored source. Such
+    /// inputs could make the source print a stored secret in pieces, or send the secret elsewhere.
+    pub(in crate::service) fn check_stored_inputs(
+        header: &v1::SubmitHeader,
+        inputs: &str,
+    ) -> Result<(), Status> {
+        if !is_plan_only(header) {
+            return Ok(());
+        }
+        Err(permission_denied(&format!(
+            "a plan that combines the stored source of stack {} with {inputs} requires the \
+             operator role, because it could reveal stored secrets: leave them out, or plan from a \
+             checkout",
+            header.name
+        )))
     }
 
     /// If the caller may only plan, rejects a submission that could reveal secrets or give access
