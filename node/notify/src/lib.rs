@@ -18,6 +18,7 @@ mod send;
 mod signature;
 mod worker;
 
+pub use records::REVIEW_REQUEST_SUFFIX;
 pub use registry::{WebhookError, add, config, list, remove};
 pub use router::run;
 pub use send::{DeliveryError, send_test};

@@ -7,7 +7,7 @@ mod tests;
 
 use std::{collections::BTreeMap, ops::Range, time::Duration};
 
-use anneal_proto::v1::{Review, StoredNotification, StoredOutbox, WebhookEvent, WebhookStatus};
+use anneal_proto::v1::{StoredNotification, StoredOutbox, WebhookStatus};
 use anneal_statemachine::record::RecordWrite;
 
 use crate::{
@@ -99,25 +99,13 @@ impl Outbox {
         }
     }
 
-    /// Queues a `PlanPending` notification for each review that has not been seen before. A review
-    /// that is already approved or rejected gets a notification too, because every review starts as
-    /// pending.
-    pub(crate) fn observe_reviews(&mut self, reviews: Vec<Review>) {
-        let ids = reviews.iter().map(|review| review.id.clone()).collect();
+    /// Queues each of the [`records::reviews`] whose id has not been seen before.
+    pub(crate) fn observe_reviews(&mut self, reviews: Vec<(String, StoredNotification)>) {
+        let ids = reviews.iter().map(|(id, _)| id.clone()).collect();
         let known = std::mem::replace(&mut self.stored.known_reviews, ids);
-        let event = WebhookEvent::PlanPending.into();
-        for review in reviews {
-            if self.subscribed.contains(&event) && !known.contains(&review.id) {
-                self.enqueue(StoredNotification {
-                    event,
-                    time_ms: review.created_ms,
-                    stack: review.stack,
-                    review_id: review.id,
-                    planned_by: review.planned_by,
-                    changes: review.changes,
-                    destructive: review.destructive,
-                    ..StoredNotification::default()
-                });
+        for (id, notification) in reviews {
+            if self.subscribed.contains(&notification.event) && !known.contains(&id) {
+                self.enqueue(notification);
             }
         }
     }

@@ -6,6 +6,8 @@ use anneal_proto::v1::{StoredNotification, WebhookEvent, WebhookFormat};
 use anneal_statemachine::message::Message;
 use serde_json::{Value, json};
 
+use crate::records::REVIEW_FAILED;
+
 pub(crate) fn render(
     format: WebhookFormat,
     namespace: &str,
@@ -29,6 +31,9 @@ fn describe(notification: &StoredNotification) -> (&'static str, &'static str) {
     let is_deleted = reasons.any(|code| code == Message::StackDeleted.code());
     match notification.event() {
         WebhookEvent::Unspecified => ("webhook.test", ""),
+        WebhookEvent::Failed if is_failed_review(notification) => {
+            ("stack.failed", "is out of date, but cannot be planned")
+        }
         WebhookEvent::Failed => ("stack.failed", "has a failure"),
         WebhookEvent::Drifted => ("stack.drifted", "has drifted"),
         WebhookEvent::Unverified => ("stack.unverified", "cannot be checked for drift"),
@@ -40,8 +45,12 @@ fn describe(notification: &StoredNotification) -> (&'static str, &'static str) {
     }
 }
 
+fn is_failed_review(notification: &StoredNotification) -> bool {
+    notification.reasons == [REVIEW_FAILED]
+}
+
 fn structured(namespace: &str, notification: &StoredNotification) -> Value {
-    let data = match notification.event() {
+    let mut data = match notification.event() {
         WebhookEvent::Unspecified => json!({"namespace": namespace}),
         WebhookEvent::PlanPending => json!({
             "namespace": namespace,
@@ -60,6 +69,9 @@ fn structured(namespace: &str, notification: &StoredNotification) -> Value {
             "reasons": notification.reasons,
         }),
     };
+    if !notification.changed_sources.is_empty() {
+        data["changed_sources"] = json!(notification.changed_sources);
+    }
     let time = UNIX_EPOCH + Duration::from_millis(notification.time_ms);
     json!({
         "id": notification.id,
@@ -77,6 +89,9 @@ fn chat_message(namespace: &str, notification: &StoredNotification) -> String {
                 "Anneal test notification for namespace {}.",
                 code(namespace)
             );
+        }
+        WebhookEvent::Failed if is_failed_review(notification) => {
+            Some(format!("stack show {stack}"))
         }
         WebhookEvent::Failed => Some(format!("stack explain {stack}")),
         WebhookEvent::Drifted => Some(format!("stack events {stack}")),
@@ -96,6 +111,10 @@ fn chat_message(namespace: &str, notification: &StoredNotification) -> String {
         text += &format!(" from {planner}: {changes}");
         if notification.destructive {
             text += " (destructive)";
+        }
+        if !notification.changed_sources.is_empty() {
+            let sources = code(&notification.changed_sources.join(", "));
+            text += &format!(", because the outputs of {sources} have changed");
         }
     } else {
         text += &format!(" (revision {})", notification.revision);

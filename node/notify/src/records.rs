@@ -1,12 +1,20 @@
 //! The layout of a webhook's replicated records.
 
-use anneal_proto::v1::{Review, StoredNotification, StoredOutbox, StoredReview, WebhookConfig};
+use anneal_proto::v1::{
+    StoredNotification, StoredOutbox, StoredReview, StoredReviewRequest, WebhookConfig,
+    WebhookEvent,
+};
 use anneal_statemachine::{
     StateMachine,
     id::Text,
-    record::{RecordKey, RecordKind, RecordWrite},
+    record::{Record, RecordKey, RecordKind, RecordWrite},
 };
 use prost::Message;
+
+/// Follows a stack's id in the name of the plan record that holds its `StoredReviewRequest`.
+pub const REVIEW_REQUEST_SUFFIX: &str = "/request";
+/// The reason of the notification that the cluster could not request a review.
+pub(crate) const REVIEW_FAILED: &str = "review_failed";
 
 #[derive(Clone, Debug)]
 pub(crate) struct WebhookId {
@@ -96,12 +104,50 @@ pub(crate) fn delete(key: RecordKey, expected_version: Option<u64>) -> RecordWri
     }
 }
 
-/// Returns the open and the recently closed reviews, sorted by id. Skips the `ID/content` records,
-/// which contain secrets.
-pub(crate) fn reviews(state: &StateMachine, namespace: &str) -> Vec<Review> {
-    state
-        .records(RecordKind::Plan, Some(namespace))
-        .filter(|(key, _)| !key.name.contains('/'))
-        .filter_map(|(_, record)| StoredReview::decode(&*record.value).ok()?.review)
-        .collect()
+/// Returns the notifications for the open and the recently closed reviews, and for the reviews that
+/// the cluster has failed to request. Each comes with an id that tells whether it is new.
+pub(crate) fn reviews(state: &StateMachine, namespace: &str) -> Vec<(String, StoredNotification)> {
+    let records = state.records(RecordKind::Plan, Some(namespace));
+    let notifications = records.filter_map(|(key, record)| {
+        if key.name.ends_with(REVIEW_REQUEST_SUFFIX) {
+            failed_request(record)
+        } else if key.name.contains('/') {
+            // The record holds the content of a review, which contains secrets.
+            None
+        } else {
+            pending_review(record)
+        }
+    });
+    notifications.collect()
+}
+
+/// A review that is already approved or rejected counts too, because every review starts as pending.
+fn pending_review(record: &Record) -> Option<(String, StoredNotification)> {
+    let stored = StoredReview::decode(record.value.clone()).ok()?;
+    let review = stored.review?;
+    let notification = StoredNotification {
+        event: WebhookEvent::PlanPending.into(),
+        time_ms: review.created_ms,
+        stack: review.stack,
+        review_id: review.id.clone(),
+        planned_by: review.planned_by,
+        changes: review.changes,
+        destructive: review.destructive,
+        changed_sources: stored.changed_sources,
+        ..StoredNotification::default()
+    };
+    Some((review.id, notification))
+}
+
+fn failed_request(record: &Record) -> Option<(String, StoredNotification)> {
+    let request = StoredReviewRequest::decode(record.value.clone()).ok()?;
+    let notification = StoredNotification {
+        event: WebhookEvent::Failed.into(),
+        time_ms: record.updated_ms,
+        stack: request.stack,
+        revision: request.revision,
+        reasons: vec![REVIEW_FAILED.to_owned()],
+        ..StoredNotification::default()
+    };
+    (!request.problem.is_empty()).then_some((request.id, notification))
 }

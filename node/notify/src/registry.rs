@@ -85,7 +85,7 @@ pub fn add(
     let reviews = records::reviews(state, namespace);
     let outbox = StoredOutbox {
         cursor: index,
-        known_reviews: reviews.into_iter().map(|review| review.id).collect(),
+        known_reviews: reviews.into_iter().map(|(id, _)| id).collect(),
         ..StoredOutbox::default()
     };
     Ok(vec![

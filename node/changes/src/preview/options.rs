@@ -20,7 +20,7 @@ pub(super) fn changed(prepared: &PreparedChange) -> Vec<String> {
 }
 
 /// Returns the options that a user can set, under the names of their flags.
-fn values(options: &StackOptions) -> [(&'static str, String); 8] {
+fn values(options: &StackOptions) -> [(&'static str, String); 9] {
     let seconds = |ms: u64| format!("{}s", ms as f64 / 1000.0);
     let or_none = |value: Option<String>| value.unwrap_or_else(|| "none".to_owned());
     let on_failure = match options.on_failure {
@@ -31,6 +31,11 @@ fn values(options: &StackOptions) -> [(&'static str, String); 8] {
     let drift = match options.drift {
         DriftPolicy::Heal => "heal",
         DriftPolicy::Report => "report",
+    };
+    let when_out_of_date = if options.reviews_when_out_of_date {
+        "review"
+    } else {
+        "report"
     };
     [
         ("on-failure", on_failure.to_owned()),
@@ -46,6 +51,7 @@ fn values(options: &StackOptions) -> [(&'static str, String); 8] {
             "allow-destructive-repair",
             options.allow_destructive_repair.to_string(),
         ),
+        ("when-out-of-date", when_out_of_date.to_owned()),
         (
             "tags",
             format!("[{}]", template_link::user_tags(&options.tags).join(", ")),

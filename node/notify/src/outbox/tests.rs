@@ -1,4 +1,4 @@
-use anneal_proto::v1::WebhookEvent::{Converged, Drifted, Failed};
+use anneal_proto::v1::WebhookEvent::{self, Converged, Drifted, Failed};
 use anneal_statemachine::id::StackId;
 use prost::Message;
 
@@ -135,4 +135,17 @@ fn storage_format_is_stable() {
         b"\x0a\x05msg_0\x10\x01\x18\x07\x22\x04shop\x28\x02\x30\x01\x3a\x02db\x42\x08external",
     ];
     assert_eq!(values, expected);
+}
+
+#[test]
+fn failed_request_for_a_review_is_reported_once_even_by_a_new_leader() {
+    let mut outbox = open(StoredOutbox::default());
+    for (id, expected) in [("first", 1), ("first", 0), ("second", 1)] {
+        let notification = StoredNotification {
+            event: Failed.into(),
+            ..StoredNotification::default()
+        };
+        outbox.observe_reviews(vec![(id.to_owned(), notification)]);
+        assert_eq!(commit(&mut outbox, 0).len(), expected, "{id}");
+    }
 }
