@@ -6,6 +6,7 @@
 //! This module proposes nothing to Raft, and does not depend on previews or gRPC services.
 
 mod blobs;
+pub mod bundle;
 mod compiler;
 pub mod difference;
 mod error;

@@ -3,7 +3,8 @@
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
     ActionResult, Blob, Change, ChangeStack, Command, CommandKind, Consent, Definition, Difference,
-    ErrorClass, Failure, Policy, ReplacementPolicy, ReportItem, SetResource, TypeTraits,
+    ErrorClass, Failure, Policy, ReplacementPolicy, ReportItem, SetResource, StackOptions,
+    TypeTraits,
 };
 use anneal_statemachine::digest::Digest;
 use anneal_statemachine::id::{EngineRef, InstanceId, RequestId, Revision, Token};
@@ -105,6 +106,32 @@ fn consent_falls_back_to_what_older_members_know() {
         assert_eq!(command.clone().at_level(since), command);
         assert_eq!(command.at_level(since - 1), update(Consent::Submission));
     }
+}
+
+#[test]
+fn options_of_linked_stacks_are_cleared_at_level_3() {
+    let create = |is_linked: bool| {
+        let options = StackOptions {
+            source: is_linked.then(Digest::default),
+            reviews_when_out_of_date: is_linked,
+            ..StackOptions::default()
+        };
+        CommandKind::ChangeStack(ChangeStack {
+            request: RequestId([0; 16]),
+            namespace: "default".into(),
+            name: "s".into(),
+            author: None,
+            change: Change::Create {
+                difference: Difference {
+                    options: Some(options),
+                    ..Difference::new(Consent::Submission)
+                },
+            },
+            credentials: None,
+        })
+    };
+    assert_eq!(create(true).at_level(4), create(true));
+    assert_eq!(create(true).at_level(3), create(false));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use anneal_definition::source_stack::BACKEND;
 use anneal_plan_summary::Stale;
 use anneal_proto::link::{self, LinkTag};
 use anneal_proto::v1;
-use anneal_statemachine::id::Text;
+use anneal_statemachine::{command::StackOptions, id::Text};
 use anneal_store::replica::Replica;
 
 use super::StoredStack;
@@ -27,17 +27,21 @@ pub(super) fn keep_link(given: &[Text], stored: &[Text]) -> Box<[Text]> {
         .collect()
 }
 
+/// Returns whether the client must read Terraform's state before each plan. Unless the stack
+/// publishes, only the client can see that Terraform has changed the backend.
+pub(super) fn needs_backend_check(options: &StackOptions) -> bool {
+    let imported = LinkTag::Imported.find(&options.tags);
+    !options.publishes_state && imported.is_some_and(|version| !version.ends_with(link::FROM_FILE))
+}
+
 /// Fails if the stack belongs to another configuration or environment.
 pub(super) fn check(
     header: &v1::SubmitHeader,
     base: Option<(&CurrentStack, &StoredStack)>,
 ) -> Result<(), SubmitError> {
-    // Unless the stack publishes, only the client can see that Terraform has changed the backend.
-    let came_from_backend = |version: &str| !version.ends_with(link::FROM_FILE);
     if let Some((current, _)) = base
         && is_ignored(header, current)
-        && !current.options.publishes_state
-        && (LinkTag::Imported.find(&current.options.tags)).is_some_and(came_from_backend)
+        && needs_backend_check(&current.options)
     {
         return Err(SubmitError::Argument(format!(
             "stack {} needs a check of Terraform's state before each plan: upgrade the client",

@@ -311,6 +311,27 @@ pub struct ConfigurationPlan {
     /// Set if the plan read every object and found no drift. No read is older than this time, in
     /// milliseconds since the Unix epoch.
     pub verified_ms: Option<u64>,
+    /// Set if the configuration was uploaded, and reads another stack.
+    pub source: Option<StorableSource>,
+}
+
+/// What a stack's stored source needs besides the upload.
+#[derive(Clone, Debug)]
+pub struct StorableSource {
+    /// The given values of the root module's variables, without those that are ephemeral or that
+    /// come from the namespace's secrets.
+    pub variables: Vec<v1::VariableSource>,
+    /// The names of the variables that are declared as ephemeral.
+    pub ephemeral: Vec<String>,
+    /// Whether the upload has files that last only for its run, and that no apply has generated.
+    pub needs_ignored_files: bool,
+}
+
+impl StorableSource {
+    /// The name of the variable file with the values that are not sensitive.
+    pub const PUBLIC: &str = "stored.tfvars.json";
+    /// The name of the variable file with the sensitive values. **This name is persisted.**
+    pub const SENSITIVE: &str = "stored-sensitive.tfvars.json";
 }
 
 /// What an edit of the state does, besides the imports and removals in the plan's `instances`.

@@ -10,7 +10,7 @@
 //! `host` chooses where to plan: a stack with a working directory is planned on its home.
 //! `directory` gives access to that directory's stored files. `incremental` and `omitted` let plans of large stacks skip unchanged modules.
 //! `reuse` lets an apply commit the change that its preview prepared. `run` decides about
-//! the credentials that a run passes.
+//! the credentials that a run passes. `source` stores the source of a stack that reads others.
 
 mod actions;
 mod blocks;
@@ -33,6 +33,7 @@ mod retained;
 mod reuse;
 mod run;
 mod running;
+pub mod source;
 mod stacks;
 mod stored;
 
@@ -49,7 +50,7 @@ pub(crate) use host::{awaited_home, planning_host, spread};
 pub use interface::{
     Attempt, BlockGraph, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest,
     Incremental, IncrementalPlans, InstanceAction, PlannedEdit, PlannedInstance, Purpose,
-    RecordedDrift, RefreshedInstance, Retry, StoredInstance, StoredStack,
+    RecordedDrift, RefreshedInstance, Retry, StorableSource, StoredInstance, StoredStack,
 };
 pub use omitted::{ModuleShape, OmittedModules, ResourceKind, StoredModule, StoredResource};
 pub(crate) use prepare::{ConfigurationChange, ConfigurationSources};

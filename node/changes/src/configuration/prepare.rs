@@ -27,7 +27,9 @@ use super::{
     declare::Declarer,
     edits, identity, legacy, planning_host, refresh, retained,
     run::{self, Run},
-    running, stored,
+    running,
+    source::SourceChange,
+    stored,
 };
 use super::{
     actions::has_permits,
@@ -76,6 +78,7 @@ pub(crate) struct PreparedConfiguration {
     pub(crate) deletes_stack: bool,
     /// See [`ConfigurationChange::run`].
     pub(crate) run: Option<String>,
+    pub(crate) source: SourceChange,
 }
 
 /// The stack change to commit for a Terraform plan that the user has reviewed.
@@ -91,6 +94,8 @@ pub(crate) struct ConfigurationChange {
     pub(crate) verified_ms: Option<u64>,
     /// The id under which the voters must have the request's credentials before the commit.
     pub(crate) run: Option<String>,
+    /// Not yet part of `difference`, because a preview stores nothing.
+    pub(crate) source: SourceChange,
 }
 
 impl PreparedConfiguration {
@@ -105,6 +110,7 @@ impl PreparedConfiguration {
                 .any(|planned| !matches!(planned.action, Create | Unchanged | Update)),
             verified_ms: self.plan.verified_ms,
             run: self.run,
+            source: self.source,
         };
         (self.plan, change)
     }
@@ -230,6 +236,7 @@ impl ConfigurationSources<'_> {
                     difference: Difference::default(),
                     deletes_stack: false,
                     run: None,
+                    source: SourceChange::Keep,
                 }),
                 Purpose::Apply { .. } => Err(SubmitError::Internal(
                     "internal error: cannot verify the plan before applying it; create a new \
@@ -273,6 +280,7 @@ impl ConfigurationSources<'_> {
         plan.verified_ms = plan
             .verified_ms
             .filter(|_| !options.lacks_check_credentials);
+        let source = SourceChange::of(replica, header, &plan);
         let mut difference = self.difference(&mut plan, stored, options)?;
         let is_unpublished = (base.as_ref())
             .is_some_and(|base| replica.read(|state| run::is_unpublished(state, base.id)));
@@ -292,6 +300,7 @@ impl ConfigurationSources<'_> {
             difference,
             deletes_stack,
             run,
+            source,
         })
     }
 

@@ -13,7 +13,7 @@ use anneal_store::replica::Replica;
 
 use super::{
     ConfigurationChange, ConfigurationPlan, ConfigurationRequest, ConfigurationSources,
-    DirectoryStore, Purpose, StoredStack, identity, planning_host,
+    DirectoryStore, Purpose, StoredStack, identity, planning_host, source,
 };
 use crate::isolation::isolation;
 use crate::kept::{ITEM_BYTES, KeptPreviews, Snapshot};
@@ -57,11 +57,12 @@ impl ConfigurationSources<'_> {
             .and_then(|kept| self.confirm(received, purpose, kept));
         let (stack, reason) = (&header.name, confirmed.as_ref().err().unwrap_or(&"none"));
         tracing::debug!(%stack, reason, reused = confirmed.is_ok(), "applying a configuration");
-        let change = match confirmed {
+        let mut change = match confirmed {
             Ok(change) => change,
             Err(_) => self.prepare(received, purpose)?.into_parts().1,
         };
         self.compiler.admit(header, &change.difference)?;
+        source::record(self.replica, received, &mut change)?;
         if let Some((run, credentials)) = change.run.as_ref().zip(received.credentials.as_ref()) {
             (self.planner).share_credentials(
                 run,

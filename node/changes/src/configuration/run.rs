@@ -245,7 +245,7 @@ impl<'a> Run<'a> {
     }
 }
 
-fn is_empty(difference: &Difference) -> bool {
+pub(super) fn is_empty(difference: &Difference) -> bool {
     difference.set.is_empty()
         && difference.remove.is_empty()
         && difference.imports.is_empty()

@@ -567,8 +567,9 @@ impl SubmissionReceiver {
         };
         let has_documents = document.is_some() || !environments.is_empty() || !files.is_empty();
         check_verb_fields(&header, has_documents)?;
+        let is_optional = header.keep_absent || header.stored_source || is_revert(&header);
         let document = document
-            .or_else(|| (header.keep_absent || is_revert(&header)).then(empty_document))
+            .or_else(|| is_optional.then(empty_document))
             .ok_or_else(|| {
                 SubmitError::Argument("the submission has no template or patch document".to_owned())
             })?;

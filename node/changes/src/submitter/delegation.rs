@@ -21,7 +21,9 @@ use anneal_store::codec::{decode_command, encode_command};
 use bytes::{Buf as _, Bytes};
 
 use super::{ChangeContext, SubmitOutcome, Submitter};
-use crate::configuration::{ConfigurationChange, PlanningHost, Tie, awaited_home, spread};
+use crate::configuration::{
+    ConfigurationChange, PlanningHost, Tie, awaited_home, source::SourceChange, spread,
+};
 
 impl Submitter {
     /// Returns the host that plans a Terraform configuration, or `None` if this member plans the
@@ -174,7 +176,8 @@ fn decode(mut bytes: Bytes, verified_ms: Option<u64>) -> Option<ConfigurationCha
         deletes_stack,
         is_destructive,
         verified_ms,
-        // The member that planned has shared the credentials.
+        // The member that planned has shared the credentials, and stored the source.
         run: None,
+        source: SourceChange::Keep,
     })
 }

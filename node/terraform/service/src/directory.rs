@@ -232,6 +232,11 @@ impl<'a> WorkingDirectory<'a> {
         self.copies.as_ref().is_some_and(Copies::replaces_files)
     }
 
+    /// Returns whether the upload has files that last only for its run, or `None` without an upload.
+    pub(crate) fn has_temporary_files(&self) -> Option<bool> {
+        self.copies.as_ref().map(Copies::has_temporary_files)
+    }
+
     /// Returns whether the upload replaces a file that an earlier apply has modified.
     pub(crate) fn reverts_files(&self) -> bool {
         self.copies

@@ -72,6 +72,17 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
             ..Difference::new(Consent::Submission)
         },
     });
+    let linked = change(Change::Update {
+        base: Revision(4),
+        difference: Difference {
+            options: Some(StackOptions {
+                source: Some(digest(5)),
+                reviews_when_out_of_date: true,
+                ..StackOptions::default()
+            }),
+            ..Difference::new(Consent::Submission)
+        },
+    });
     let candidates = ProbeResult::Inconclusive {
         message: "no identity".into(),
         candidates: vec!["i-1".into()],
@@ -109,6 +120,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
             "change_without_check_credentials",
             CommandKind::ChangeStack(unchecked),
         ),
+        ("change_of_linked_stack", CommandKind::ChangeStack(linked)),
     ]
 }
 

@@ -97,7 +97,10 @@ impl RuleSet for Permits {
     }
 
     fn needs_no_revision(&self, old: &StackOptions, new: &StackOptions) -> bool {
-        new.only_adds_link(old)
+        // A stored source matters only to later plans, which check their own inputs.
+        let mut same_source = new.clone();
+        same_source.source = old.source;
+        new.only_adds_link(old) || (new != old && same_source == *old)
     }
 
     fn replaces_all_marked(&self, difference: &Difference) -> bool {

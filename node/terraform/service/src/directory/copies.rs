@@ -212,6 +212,10 @@ impl<'a> Copies<'a> {
         })
     }
 
+    pub(super) fn has_temporary_files(&self) -> bool {
+        !self.manifest.temporary.is_empty()
+    }
+
     pub(super) fn layout(&self) -> &Layout {
         &self.upload.layout
     }

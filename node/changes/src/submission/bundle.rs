@@ -1,6 +1,7 @@
-//! Stores a review's plan and inputs as a bundle of the file store. These functions block.
+//! Stores a submission as a bundle of the file store: a review's inputs with its plan, or a stack's
+//! source. These functions block.
 //!
-//! Each submitted document is a file of its own, so that reviews share the documents that have not
+//! Each submitted document is a file of its own, so that bundles share the documents that have not
 //! changed. The bundle's data is a sequence of file ids: first that of the `StoredReviewContent`,
 //! whose documents are left empty, and then that of each document.
 
@@ -11,16 +12,20 @@ use anneal_store::files::{Bundle, FileId, FileStore, references::BundleReference
 use bytes::Bytes;
 use prost::Message as _;
 
-/// How much of a review to read.
+/// How much of a bundle to read.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Parts {
+pub enum Parts {
     /// Everything except the data of the submitted documents.
     Plan,
     All,
 }
 
 /// Stores `content` on a quorum of the voters.
-pub(super) fn write(
+///
+/// # Errors
+///
+/// Returns an error if the files cannot be written, or if no quorum is reachable.
+pub fn write(
     files: &FileStore,
     mut content: v1::StoredReviewContent,
 ) -> io::Result<BundleReference> {
@@ -43,13 +48,17 @@ pub(super) fn write(
     })
 }
 
-pub(super) fn read(
+/// Reads what [`write()`] has stored.
+///
+/// # Errors
+///
+/// Returns an error if no reachable member has a file, or if the bundle has another format.
+pub fn read(
     files: &FileStore,
     bundle: FileId,
     parts: Parts,
 ) -> io::Result<v1::StoredReviewContent> {
-    let data = files.bundle(bundle)?.data;
-    let ids: Vec<FileId> = data.as_chunks().0.iter().copied().map(FileId).collect();
+    let ids = file_ids(files, bundle)?;
     let mut remaining = ids.iter();
     let mut read_next = || {
         let id = remaining.next().ok_or(io::ErrorKind::InvalidData)?;
@@ -64,6 +73,16 @@ pub(super) fn read(
         }
     }
     Ok(content)
+}
+
+/// Returns the id of each document, in order.
+pub(crate) fn document_ids(files: &FileStore, bundle: FileId) -> io::Result<Vec<FileId>> {
+    Ok(file_ids(files, bundle)?.into_iter().skip(1).collect())
+}
+
+fn file_ids(files: &FileStore, bundle: FileId) -> io::Result<Vec<FileId>> {
+    let data = files.bundle(bundle)?.data;
+    Ok(data.as_chunks().0.iter().copied().map(FileId).collect())
 }
 
 /// Returns, for each document, whether it is a file that must stay out of backups.

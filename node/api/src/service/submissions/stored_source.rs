@@ -1,0 +1,150 @@
+//! Replaces `SubmitHeader::stored_source` with the source of the stack's last apply.
+//!
+//! The result is an ordinary submission without that field, so a member to which the leader
+//! delegates the plan does not read the source again.
+
+use anneal_changes::configuration::source;
+use anneal_changes::submission::{Language, ReceivedSubmission, StackReader as _, SubmitError};
+use anneal_proto::v1;
+use anneal_statemachine::{level::Feature, outcome::Rejection};
+use anneal_store::replica::Replica;
+use tokio::task::spawn_blocking;
+use tonic::Status;
+
+use crate::{
+    service::{Api, reads::begin_read},
+    status::to_status,
+};
+
+/// The name by which `v1::Stack::operations` offers a plan from the stored source.
+const OPERATION: &str = "apply_stored";
+
+/// Returns [`OPERATION`] if `stack` can be planned from its stored source.
+pub(in crate::service) fn stored_source_operation(
+    replica: &Replica,
+    stack: &v1::Stack,
+    language: Language,
+) -> Option<String> {
+    let current = replica.stack(&stack.namespace, &stack.name)?;
+    let has_source = matches!(language, Language::Template)
+        || source::find(&stack.name, &current.options, true).is_ok();
+    (has_source && replica.feature_level() >= Feature::LinkedStacks.since())
+        .then(|| OPERATION.to_owned())
+}
+
+impl Api {
+    pub(super) async fn expand_stored_source(
+        &self,
+        mut received: ReceivedSubmission,
+    ) -> Result<ReceivedSubmission, Status> {
+        begin_read(&self.replica, false).await?;
+        check_request(&self.replica, &received).map_err(to_status)?;
+        let header = &received.header;
+        let has_inputs = !header.parameters.is_empty()
+            || !header.clear_parameters.is_empty()
+            || (header.configuration.iter())
+                .any(|it| !it.variables.is_empty() || !it.state_edits.is_empty());
+        if has_inputs {
+            Self::check_stored_inputs(header, "further variables or edits of the state")?;
+        }
+        let replica = self.replica.clone();
+        let expanded = spawn_blocking(move || {
+            expand(&replica, &mut received).map(|has_secrets| (received, has_secrets))
+        });
+        let expanded = (expanded.await).map_err(|error| SubmitError::Internal(error.to_string()));
+        let (received, has_secrets) = expanded.flatten().map_err(to_status)?;
+        // A passed variable can point a provider, with its stored credentials, at another server.
+        let passes_credentials = received.credentials.is_some()
+            || (received.header.configuration.iter()).any(|it| it.passed.is_some());
+        if has_secrets && passes_credentials {
+            Self::check_stored_inputs(&received.header, "passed credentials")?;
+        }
+        Ok(received)
+    }
+
+    /// Removes the ephemeral values from the `submission` of a review that uses the stored source,
+    /// and returns the names of their variables. A client without the source cannot tell them apart.
+    pub(in crate::service) async fn omit_ephemeral_variables(
+        &self,
+        namespace: &str,
+        submission: &mut v1::SubmitWhole,
+    ) -> Result<Vec<String>, Status> {
+        let header = submission.header.get_or_insert_default();
+        let settings = header.configuration.as_mut();
+        let Some(settings) = settings.filter(|it| header.stored_source && !it.variables.is_empty())
+        else {
+            return Ok(Vec::new());
+        };
+        let (replica, stack) = (self.replica.clone(), header.name.clone());
+        let namespace = namespace.to_owned();
+        let names =
+            spawn_blocking(move || source::ephemeral_variables(&replica, &namespace, &stack));
+        let names = (names.await).map_err(|error| SubmitError::Internal(error.to_string()));
+        let names = names.flatten().map_err(to_status)?;
+        let is_file = |it: &v1::VariableSource| it.kind() == v1::variable_source::Kind::File;
+        if !names.is_empty() && settings.variables.iter().any(is_file) {
+            return Err(to_status(SubmitError::Argument(format!(
+                "stack {} has ephemeral variables, which a review must not store: pass the \
+                 variables with -var instead of -var-file",
+                header.name
+            ))));
+        }
+        settings.variables.retain(|it| !names.contains(&it.name));
+        Ok(names)
+    }
+}
+
+fn check_request(replica: &Replica, received: &ReceivedSubmission) -> Result<(), SubmitError> {
+    let header = &received.header;
+    let has_documents = match &header.configuration {
+        // The document of a configuration is its saved plan.
+        Some(settings) => {
+            !settings.local_directory.is_empty() || received.exported.terraform_state.is_some()
+        }
+        None => !received.document.data.is_empty() || !received.environments.is_empty(),
+    };
+    let message = if replica.feature_level() < Feature::LinkedStacks.since() {
+        "planning from a stored source requires a higher cluster feature level: run `anneal \
+         cluster upgrade` first"
+    } else if has_documents || !received.files.is_empty() || header.nested_update.is_some() {
+        "a request for the stored source cannot include a template, an environment, files or a \
+         state: leave them out, or plan them without --stored"
+    } else if !matches!(header.verb(), v1::Verb::Up | v1::Verb::Update) {
+        "a stored source can only update its stack: set `verb` to VERB_UPDATE"
+    } else {
+        return Ok(());
+    };
+    Err(SubmitError::Argument(message.to_owned()))
+}
+
+/// Returns whether the source has values of sensitive Terraform variables. Blocks.
+fn expand(replica: &Replica, received: &mut ReceivedSubmission) -> Result<bool, SubmitError> {
+    let header = &mut received.header;
+    let name = &header.name;
+    let Some(current) = replica.stack(&header.namespace, name) else {
+        let name = name.as_str().into();
+        return Err(Rejection::StackNotFound { name }.into());
+    };
+    let language = Language::of_stack(replica, &current)?;
+    let mismatch = match (language, &header.configuration) {
+        (Language::Template, Some(_)) => Some(format!(
+            "stack {name} is declared by a template: leave out `configuration` and the options \
+             for Terraform"
+        )),
+        (Language::Configuration, None) => Some(format!(
+            "stack {name} is declared by a Terraform configuration: set `configuration` in the \
+             request header, and pass variables instead of parameters"
+        )),
+        _ => None,
+    };
+    if let Some(message) = mismatch {
+        return Err(SubmitError::Argument(message));
+    }
+    header.stored_source = false;
+    header.set_verb(v1::Verb::Update);
+    if header.configuration.is_none() {
+        header.keep_absent = true;
+        return Ok(false);
+    }
+    source::restore(replica, &current, received)
+}
