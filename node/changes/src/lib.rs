@@ -8,6 +8,7 @@
 pub mod configuration;
 mod isolation;
 mod kept;
+pub mod outputs;
 pub mod preview;
 pub mod submission;
 pub mod submitter;

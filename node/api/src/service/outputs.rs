@@ -1,7 +1,8 @@
 //! Evaluates stack outputs on demand from the resources' current attributes.
 
+use anneal_changes::outputs::{PublicParts, WithFloatingIps, group_member};
 use anneal_changes::submission::values::{SecretScope, StackValues, present_instance};
-use anneal_definition::{EvaluatedOutput, Evaluator, KnownValue, Lookup, nested::NestedView};
+use anneal_definition::{EvaluatedOutput, Evaluator, nested::NestedView};
 use anneal_mask::mask_pointers;
 use anneal_policy::Policy;
 use anneal_proto::{stored::v1 as stored, v1};
@@ -35,73 +36,9 @@ pub(crate) struct OutputRenderer<'a> {
 /// fields within every client's message limit. The limit is needed because even a short template
 /// can repeat a large value in a thousand outputs.
 const MAX_VALUES_BYTES: usize = 48 << 20;
-/// Prefix of an attribute name that selects a single member of a group.
-const GROUP_MEMBER_PREFIX: &str = "resource.";
 const RESPONSE_FULL: &str =
     "omitted because the response is too large: request this output by name";
 const TOO_LARGE: &str = "the value exceeds the maximum response size";
-
-/// Masks the secret parts of each attribute that copies a property, instead of marking the whole
-/// attribute.
-struct MaskingLookup<'a>(&'a OutputRenderer<'a>);
-
-impl Lookup for MaskingLookup<'_> {
-    fn stack_id(&self) -> Option<String> {
-        None
-    }
-
-    fn reference_id(&self, _resource: &str) -> Option<KnownValue> {
-        None
-    }
-
-    fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
-        let OutputRenderer {
-            replica,
-            registry,
-            evaluator,
-            stack,
-            ..
-        } = *self.0;
-        let values = StackValues {
-            replica,
-            registry,
-            stack,
-            secret: SecretScope::Any,
-        };
-        let mut known = values.attribute(resource, attribute)?;
-        if known.sensitive {
-            let definition = replica.read_then(
-                |state| {
-                    Some(
-                        state
-                            .instance(present_instance(state, stack, resource)?.0)?
-                            .row
-                            .definition,
-                    )
-                },
-                |digest, rows| rows.definition(digest?).ok()?,
-            )?;
-            let applied = evaluator.evaluate(&definition.body, &values).ok()?;
-            known.sensitive = !mask_copied_parts(attribute, &mut known.value, &applied.sensitive);
-        }
-        Some(known)
-    }
-}
-
-/// Masks the parts of an attribute at which the copied property has a secret. Returns whether the
-/// rest of the attribute is public.
-fn mask_copied_parts(attribute: &str, value: &mut Json, pointers: &[String]) -> bool {
-    let parts = Vec::from_iter(pointers.iter().filter_map(|pointer| {
-        let path = pointer.trim_start_matches('/');
-        let (property, inner) = path.split_at(path.find('/').unwrap_or(path.len()));
-        // `terraform_data` copies `input` to `output`.
-        (property == attribute || (property, attribute) == ("input", "output")).then_some(inner)
-    }));
-    let is_inner = |part: &&str| !part.is_empty() && value.pointer(part).is_some();
-    let are_found = !parts.is_empty() && parts.iter().all(is_inner);
-    mask_pointers(value, &parts);
-    are_found
-}
 
 impl OutputRenderer<'_> {
     /// Evaluates each output to a value or an error. Outputs that do not fit within the size limit
@@ -149,9 +86,29 @@ impl OutputRenderer<'_> {
 
     /// Returns whether a `.tf` output reads only the public parts of its inputs.
     fn is_public(&self, output: &stored::Output, value: &Json) -> bool {
-        let evaluated = (self.evaluator).evaluate_typed_output(&output.body, &MaskingLookup(self));
-        matches!(evaluated, Ok((masked, Some(_)))
-            if masked.sensitive.is_empty() && masked.unknown.is_empty() && masked.value == *value)
+        let (replica, stack) = (self.replica, self.stack);
+        let values = StackValues {
+            replica,
+            registry: self.registry,
+            stack,
+            secret: SecretScope::Any,
+        };
+        let secret_properties = |resource: &str| {
+            let definition = replica.read_then(
+                |state| {
+                    let (id, _) = present_instance(state, stack, resource)?;
+                    Some(state.instance(id)?.row.definition)
+                },
+                |digest, rows| rows.definition(digest?).ok()?,
+            )?;
+            let applied = self.evaluator.evaluate(&definition.body, &values).ok()?;
+            Some(applied.sensitive)
+        };
+        let public = PublicParts {
+            values: &values,
+            secret_properties: &secret_properties,
+        };
+        public.suffice_for(self.evaluator, &output.body, value)
     }
 
     /// Evaluates and masks a single output.
@@ -240,7 +197,7 @@ impl OutputRenderer<'_> {
             stack: self.stack,
             secret,
         };
-        let values = super::floating_ips::WithFloatingIps(values);
+        let values = WithFloatingIps(values);
         let values = LoadingLookup {
             redactor: self.redactor.as_ref(),
             values: &values,
@@ -258,11 +215,7 @@ impl OutputRenderer<'_> {
     /// Returns Heat's error message if the output references a group member that does not exist.
     fn missing_member_error(&self, output: &stored::Output) -> Option<String> {
         output.references.iter().find_map(|reference| {
-            let attribute = reference.attribute.as_deref()?;
-            let member = attribute
-                .strip_prefix(GROUP_MEMBER_PREFIX)?
-                .split('.')
-                .next()?;
+            let member = group_member(reference.attribute.as_deref()?)?;
             let group = &reference.resource;
             let name = format!("{group}/{member}");
             let is_declared = self.replica.read(|state| {

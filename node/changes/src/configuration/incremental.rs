@@ -72,6 +72,8 @@ impl ConfigurationSources<'_> {
         };
         let is_complete = !(settings.destroy || settings.refresh_only || settings.is_partial())
             && settings.state_edits.is_empty()
+            // The digest of a module's inputs cannot tell what an unknown output will be.
+            && job.received.header.planned_sources.is_empty()
             && job.received.exported.terraform_state.is_none();
         // A member below feature level 3 cannot read a head that has records.
         (is_complete && has_permits(self.replica)).then_some(Incremental {

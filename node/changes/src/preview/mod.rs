@@ -25,6 +25,7 @@ mod options;
 mod pending;
 mod permits;
 mod planned_change;
+mod planned_outputs;
 mod planned_values;
 mod planner;
 mod protection;
@@ -50,7 +51,7 @@ use crate::submission::{
 use anneal_definition::{Lookup, nested::RESOLVER_SUFFIX};
 use anneal_plan_summary::history::{self, REVISION_BYTES};
 use anneal_plan_summary::{Record, Reviewed};
-use anneal_proto::v1;
+use anneal_proto::{stored::v1 as stored, v1};
 use anneal_statemachine::{
     StateMachine,
     command::Difference,
@@ -147,6 +148,7 @@ pub(crate) struct Draft {
     /// The search for objects that a lost cluster left behind. The caller still has to run this
     /// search.
     pub(crate) leftovers: LeftoverSearch,
+    pub(crate) documents: Vec<(v1::plan_document::Kind, Vec<u8>)>,
 }
 
 /// The providers, state and observations from which plans are computed. All methods block.
@@ -168,7 +170,10 @@ impl PlanSources<'_> {
     /// Compiles a submission and plans the change to each resource.
     pub(crate) fn draft(&self, received: &ReceivedSubmission) -> Result<Draft, SubmitError> {
         let (compiler, replica, header) = (self.compiler, self.replica, &received.header);
-        let snapshot = (header.is_auto_approved).then(|| Snapshot::take(replica, received, ""));
+        // A plan that assumes the outputs of other plans cannot be applied.
+        let is_applicable = header.planned_sources.is_empty();
+        let snapshot = (header.is_auto_approved && is_applicable)
+            .then(|| Snapshot::take(replica, received, ""));
         let mut prepared = compiler.prepare(received, replica)?;
         // Whether an object may be imported also depends on other stacks.
         let reusable =
@@ -205,8 +210,18 @@ impl PlanSources<'_> {
         let declared = header.in_full.then(|| PreviewDetails::of(&prepared));
         let imported = import_by_id::imported_ids(&prepared.difference);
         let refresh = self.default_refresh(header, &prepared);
-        let (record, plan) = self.plan(received, prepared, refresh)?;
-        summary.plan_id = record.id();
+        let stack = base.map(|base| base.id.0);
+        let outputs = match header.returns_outputs {
+            true => planned_outputs::declared(replica, header, &prepared)?,
+            false => None,
+        };
+        let wanted = outputs.as_deref().unwrap_or_default();
+        let (record, plan) = self.plan(received, prepared, refresh, wanted)?;
+        if is_applicable {
+            summary.plan_id = record.id();
+        }
+        let outputs = outputs.map(|_| plan.outputs);
+        let document = (header.returns_outputs).then(|| crate::outputs::document(stack, outputs));
         if let Some((snapshot, change_id)) = reusable.filter(|_| plan.plan_error.is_none()) {
             let (effects, bytes) = (plan.effects, plan.resources.len() * ITEM_BYTES);
             let kept = KeptPlan { change_id, effects };
@@ -228,6 +243,7 @@ impl PlanSources<'_> {
             resources,
             questions,
             leftovers,
+            documents: Vec::from_iter(document),
         })
     }
 
@@ -251,7 +267,7 @@ impl PlanSources<'_> {
         reserve_memory(received, self.replica, prepared)?;
         let check = |refresh| {
             let owned = with_difference(prepared, prepared.difference.clone());
-            let (record, plan) = self.plan(received, owned, refresh)?;
+            let (record, plan) = self.plan(received, owned, refresh, &[])?;
             plan.plan_error.map_or(Ok(()), Err)?;
             let reviewed = header.plan_id.as_deref().map(Reviewed::Id);
             let checked = reviewed.map_or(Ok(()), |reviewed| record.check(reviewed));
@@ -271,12 +287,13 @@ impl PlanSources<'_> {
         Ok(checked?)
     }
 
-    /// Plans every resource, and returns the plan with its record.
+    /// Plans every resource and the given `outputs`, and returns the plan with its record.
     fn plan(
         &self,
         received: &ReceivedSubmission,
         prepared: PreparedChange,
         refresh: Refresh,
+        outputs: &[stored::Output],
     ) -> Result<(Record, StackPlan), SubmitError> {
         let header = &received.header;
         let level = self.replica.read(StateMachine::feature_level);
@@ -301,6 +318,7 @@ impl PlanSources<'_> {
             imports: &imports,
             replace: &header.replace,
             monitor: self.monitor,
+            outputs,
         };
         let mut planner = Planner::new(self.compiler, self.replica, prepared)?;
         planner.is_for_viewers = header.is_for_viewers;

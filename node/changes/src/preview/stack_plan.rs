@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 
 use crate::submission::{PAGE, SubmitError};
-use anneal_proto::v1;
+use anneal_proto::{stored::v1::Output, v1};
 use anneal_provider_core::is_hosted;
 use anneal_statemachine::{
     command::DeletionPolicy,
@@ -48,6 +48,8 @@ pub(super) struct PlanOptions<'a> {
     /// Present if the plan deletes a stack with the `delete` commands of a template.
     pub(super) edits: Option<&'a Edits>,
     pub(super) monitor: Option<&'a dyn DriftMonitor>,
+    /// The outputs whose values the plan predicts.
+    pub(super) outputs: &'a [Output],
 }
 
 /// The planned changes to all resources of a stack.
@@ -66,6 +68,7 @@ pub(super) struct StackPlan {
     /// failed to plan.
     pub(super) plan_error: Option<SubmitError>,
     pub(super) unknown_groups: Vec<String>,
+    pub(super) outputs: Vec<v1::PlannedOutput>,
     /// Whether the plan refreshed all of the stack's objects from their providers.
     pub(super) is_refreshed: bool,
     pub(super) warnings: Vec<v1::Problem>,
@@ -120,6 +123,7 @@ impl<'a> Planner<'a> {
         self.plan_removals(obsolete);
         self.plan_remaining(kept);
         let unknown_groups = self.plan_unknown_members();
+        let outputs = self.plan_outputs(options.outputs);
         let mut effects = self.collect_effects();
         if let Some(live) = &mut self.live {
             (effects.observed_before).append(&mut live.observations.vanished_deposed);
@@ -135,6 +139,7 @@ impl<'a> Planner<'a> {
                 ..Default::default()
             });
         }
+        plan.outputs = outputs;
         plan.plan_error = rejection.or(plan.plan_error);
         Ok(plan)
     }
@@ -226,6 +231,7 @@ impl<'a> Planner<'a> {
             value_digests: Vec::new(),
             plan_error: None,
             unknown_groups: unknown,
+            outputs: Vec::new(),
             is_refreshed: refresh == Refresh::All && failures.is_empty(),
             warnings: Vec::new(),
             short_secrets: Vec::from_iter(self.short_secrets.take()),

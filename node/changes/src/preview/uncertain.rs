@@ -216,6 +216,9 @@ impl Planner<'_> {
                 None => format!("the id of {}", reference.resource),
             })
             .collect();
+        if names.is_empty() {
+            return "uses an output of another stack that is known after apply".to_owned();
+        }
         format!("uses values known after apply: {}", names.join(", "))
     }
 }

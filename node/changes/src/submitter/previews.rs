@@ -33,6 +33,7 @@ pub async fn preview(
         mut resources,
         questions: checks,
         leftovers,
+        documents,
     } = submitter
         .run_submission_job(&received, move |compiler, replica| {
             let sources = PlanSources {
@@ -70,7 +71,7 @@ pub async fn preview(
     let plan = PlanReport {
         summary,
         resources,
-        documents: Vec::new(),
+        documents,
     };
     Ok(plan.into_items())
 }

@@ -22,9 +22,9 @@ use prost::Message as _;
 use self::addresses::Objects;
 use crate::outputs::constant_outputs;
 use crate::problems::{Failure, missing_key, to_problems};
-use crate::publishing;
 use crate::record::{self, Record};
 use crate::stored::{Stored, is_tainted};
+use crate::{planned_outputs, publishing};
 
 /// The edit that a request asks for.
 pub(crate) enum Edit {
@@ -169,17 +169,22 @@ pub(crate) fn plan(
         Purpose::Apply { record } => id_of(record),
     };
     let resources = Vec::from_iter(steps.iter().map(Step::resource));
+    let retained = retained(&stored, &leaving);
+    let outputs = request.header.returns_outputs.then(|| {
+        let outputs = planned_outputs::after_edit(&stored, &planned.constant_outputs, &retained);
+        anneal_changes::outputs::document(request.stack.map(|stack| stack.id), Some(outputs))
+    });
     Ok(ConfigurationPlan {
         recorded: Some(v1::RecordedPlan {
             changes: summary.changes.clone(),
             ..history::record(&resources, &[], history::REVISION_BYTES)
         }),
         compiled: None,
-        retained: retained(&stored, &leaving),
+        retained,
         instances: steps.iter().map(Step::instance).collect(),
         postponed: postponed(&stored),
         refreshed: Vec::new(),
-        extra_documents: Vec::new(),
+        extra_documents: Vec::from_iter(outputs),
         blocks: BlockGraph::default(),
         modules: None,
         last_outputs: BTreeMap::new(),
@@ -193,6 +198,7 @@ pub(crate) fn plan(
         edit: Some(planned),
         reusable: None,
         verified_ms: None,
+        source: None,
     })
 }
 

@@ -25,6 +25,7 @@ mod namespace;
 mod outputs;
 mod partial_destroy;
 mod pin;
+mod planned_outputs;
 mod problems;
 mod publishing;
 mod record;

@@ -115,7 +115,7 @@ pub(crate) fn constant_outputs(
 }
 
 /// Reads stored attributes, and reports those that must be masked.
-struct Masking<'a>(&'a Stored<'a>);
+pub(crate) struct Masking<'a>(pub(crate) &'a Stored<'a>);
 
 impl Lookup for Masking<'_> {
     fn stack_id(&self) -> Option<String> {

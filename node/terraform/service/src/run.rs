@@ -7,8 +7,10 @@ mod encryption;
 mod import;
 mod incremental;
 mod late;
+mod planned_outputs;
 mod refresh;
 mod reuse;
+mod source;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -205,7 +207,7 @@ impl Run<'_> {
             Err(retry) => return Ok(Attempt::Incomplete(retry)),
         };
         // Planning can take minutes, so a check before it would miss more writes.
-        if !self.is_display_only {
+        if !(self.is_display_only || self.is_speculative()) {
             record.run.overwritten = publishing.check_backend(self.request, &plan.resources)?;
         }
         diagnostics.extend(unfinished_imports::check_continued(&plan, stored)?);
@@ -265,7 +267,9 @@ impl Run<'_> {
             && publishing.after == Destination::load(&stored.stack.parameters);
         if let Some(repeated) = repeated.as_ref().filter(|_| reviewed.is_none()) {
             (record.run.written_files).clone_from(&repeated.run.written_files);
-        } else if reviewed.is_some() || pin::warn_about_programs(&loaded.config, &plan).is_some() {
+        } else if reviewed.is_some()
+            || (!self.is_speculative() && pin::warn_about_programs(&loaded.config, &plan).is_some())
+        {
             let expected = reviewed.map(|reviewed| reviewed.run.written_files.as_str());
             record.run.written_files = self.directory.carry_preview(&record.seed(), expected)?;
         }
@@ -284,7 +288,17 @@ impl Run<'_> {
                 let header = self.request.header;
                 inputs.keep(&settings, &header.namespace, &header.name, ephemeral)?;
             }
+        } else if self.is_speculative() {
+            extra_documents.extend(self.planned_outputs(
+                &session,
+                &plan,
+                changes.as_ref(),
+                &secrets,
+            ));
+            document::mask_stored_secrets(&mut plan, stored);
+            resources = self.list_resources(&plan, changes.as_ref(), stored)?;
         } else {
+            let outputs = self.planned_outputs(&session, &plan, changes.as_ref(), &secrets);
             // An apply checks the backend's lock, and hands over the ephemeral values.
             if !recorder.needs_second_read.get() && publishing.after.is_none() && late.is_none() {
                 reusable = self.offer_reuse(&session, &host, &record, changes.as_mut());
@@ -306,18 +320,13 @@ impl Run<'_> {
             plan.imports_state = self.request.terraform_state.is_some();
             extra_documents = document::extras(self.configuration, context, inputs, &plan, stored);
             extra_documents.extend(self.planned_files(&plan)?);
+            extra_documents.extend(outputs);
             if !self.configuration.terraform_json {
                 document::mask_stored_secrets(&mut plan, stored);
             }
             document =
                 document::write(self.configuration, context, inputs, &plan, &secrets, &notes)?;
-            resources = match &changes {
-                Some(changes) => resources::list(&plan, &changes.instances),
-                None => {
-                    let imports_all = self.request.terraform_state.is_some();
-                    resources::list(&plan, &actions::managed(&plan, stored, imports_all)?)
-                }
-            };
+            resources = self.list_resources(&plan, changes.as_ref(), stored)?;
         }
         budget::spend(0).map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
         let mut finished = self.finish(&plan, changes, &record, document);
@@ -337,11 +346,30 @@ impl Run<'_> {
                 ..resources::record(&plan, &finished.instances, &secrets)
             });
         }
+        finished.source = self.storable_source(&finished, &loaded.config, &options.variables);
         finished.modules = modules;
         finished.resources = resources;
         finished.reusable = reusable;
         finished.extra_documents = extra_documents;
         Ok(Attempt::Complete(finished))
+    }
+
+    /// Returns whether the plan assumes the outputs of other plans, and so cannot be applied.
+    fn is_speculative(&self) -> bool {
+        !self.request.header.planned_sources.is_empty()
+    }
+
+    fn list_resources(
+        &self,
+        plan: &PlannedChanges,
+        changes: Option<&Changes>,
+        stored: &Stored<'_>,
+    ) -> Result<Vec<v1::PreviewResource>, Diagnostic> {
+        let imports_all = self.request.terraform_state.is_some();
+        Ok(match changes {
+            Some(changes) => resources::list(plan, &changes.instances),
+            None => resources::list(plan, &actions::managed(plan, stored, imports_all)?),
+        })
     }
 
     fn context<'b>(
@@ -503,7 +531,7 @@ impl Run<'_> {
         record: &Record,
         document: Vec<u8>,
     ) -> ConfigurationPlan {
-        let encoded = changes.as_ref().map(|_| record.encode());
+        let encoded = (changes.is_some() && !self.is_speculative()).then(|| record.encode());
         let plan_id = match self.request.purpose {
             Purpose::Preview => encoded.as_deref().map(id_of),
             Purpose::Apply { record } => Some(id_of(record)),
@@ -533,6 +561,7 @@ impl Run<'_> {
         ConfigurationPlan {
             recorded: None,
             reusable: None,
+            source: None,
             verified_ms: (refreshed && self.confirms_all_objects(plan, &changes))
                 .then(|| record.run.time.max(0).cast_unsigned().saturating_mul(1000)),
             compiled: changes.compiled,

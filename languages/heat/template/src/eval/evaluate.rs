@@ -188,6 +188,9 @@ impl<'a> Evaluation<'a> {
         if arguments.has_unknown() {
             return Ok(Value::Unknown);
         }
+        if let Some(output) = function::awaited_output(function, &arguments) {
+            return self.unknown(EvaluateError::NotKnown(output));
+        }
         match function {
             Function::StackId => match self.lookup.stack_id() {
                 Some(id) => Ok(Value::Text(stack_id::evaluate(&arguments, id))),

@@ -96,6 +96,13 @@ fn is_read(task: &InstanceTask<'_>) -> bool {
     task.address.resource.mode != ResourceMode::Managed
 }
 
+/// Returns whether a built-in data source was read, and has a result that is not wholly known.
+pub(super) fn has_unknown_result(task: &InstanceTask<'_>) -> bool {
+    task.address.resource.mode == ResourceMode::Data
+        && task.provider.config.provider.is_builtin()
+        && !task.prior_value().is_wholly_known()
+}
+
 fn set_value(task: &mut InstanceTask<'_>, value: &Value) {
     let value = task.resource_type.mark(value, &task.config);
     task.detail.value = match task.address.resource.mode {

@@ -132,7 +132,7 @@ impl Walk<'_> {
     }
 
     /// Returns whether a node depends, directly or indirectly, on a managed resource with planned
-    /// changes.
+    /// changes, or on an output that the plan of another stack leaves unknown.
     ///
     /// If not, deferring the node to a later plan would not help. Its unknown values come from a
     /// function such as `timestamp`, and would be unknown in the next plan too.
@@ -141,7 +141,8 @@ impl Walk<'_> {
         while let Some(next) = stack.pop() {
             let node = &self.graph.nodes[next];
             let is_managed = node.is_managed() || matches!(node.kind, NodeKind::Close);
-            if is_managed && !self.changed[next].is_empty() {
+            if (is_managed && !self.changed[next].is_empty()) || self.unknown_reads.contains(&next)
+            {
                 return true;
             }
             if visited.insert(next) && budget::spend(1).is_ok() {

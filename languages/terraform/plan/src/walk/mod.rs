@@ -107,6 +107,8 @@ pub(crate) struct Walk<'a> {
     /// that was removed from the configuration has no node, so its deletion is recorded on the
     /// module's `Close` node.
     changed: Vec<BTreeSet<ModuleInstance>>,
+    /// The data sources that have read the planned outputs of another stack, with unknown parts.
+    unknown_reads: BTreeSet<NodeId>,
     /// The positions of the creates, updates and replacements in `plan.resources`.
     modified: BTreeMap<InstanceAddress, usize>,
     /// In a destroy plan, the objects that have been refreshed and whose deletion is still to be
@@ -152,6 +154,7 @@ impl<'a> Walk<'a> {
             stored: BTreeMap::new(),
             imports: BTreeMap::new(),
             changed: vec![BTreeSet::new(); graph.nodes.len()],
+            unknown_reads: BTreeSet::new(),
             modified: BTreeMap::new(),
             doomed: Vec::new(),
             create_before_destroy: graph.create_before_destroy(),

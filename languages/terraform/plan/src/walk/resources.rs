@@ -9,6 +9,7 @@ use anneal_tf_syntax::{Diagnostic, Diagnostics};
 use anneal_tf_value::{Marks, Path, Step, Value};
 
 use super::conditions::Subject;
+use super::data::has_unknown_result;
 use super::imports::mark_imported;
 use super::task::{DeclaredInstance, InstanceTask, Task};
 use super::{Mode, Walk};
@@ -69,6 +70,8 @@ impl<'a> Walk<'a> {
         tasks.iter_mut().for_each(mark_imported);
         self.plan_managed(&mut tasks);
         self.read_data(&mut tasks);
+        let unknown = tasks.iter().filter(|task| has_unknown_result(task));
+        (self.unknown_reads).extend(unknown.map(|task| task.detail.id));
         for task in &mut tasks {
             self.check_postconditions(task);
             let is_fatal = task.detail.node.block.check.is_none();

@@ -204,7 +204,11 @@ impl Compiler {
         let level = stored.feature_level();
         let deployed = DeployedStack::new(self, stored, header, base.as_ref());
         let settings = Settings::new(self, level, header, &options);
-        let earlier = self.cached_index(stored, header, base.as_ref(), &settings);
+        // An index describes only revisions that can exist, which rules out planned outputs.
+        let uses_cache = header.planned_sources.is_empty();
+        let earlier =
+            uses_cache.then(|| self.cached_index(stored, header, base.as_ref(), &settings));
+        let earlier = earlier.flatten();
         // Do not compile incrementally if the submission imports objects, because validating
         // imports requires all declared resources.
         let earlier = earlier.filter(|_| header.imports.is_empty() && given.exported.is_none());
@@ -242,7 +246,7 @@ impl Compiler {
                 }
             }
         };
-        if let Some(index) = extras.index {
+        if let Some(index) = extras.index.filter(|_| uses_cache) {
             self.offer_index(header, base.as_ref(), &difference, index, settings);
         }
         difference.imports = imports;

@@ -8,16 +8,16 @@ use std::path::Path;
 
 use anneal_changes::configuration::ConfigurationRequest;
 use anneal_changes::submission::SourceSelector;
-use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::{
     BACKEND, OutputValue, SourceOutput, SourceStack, hidden, is_record,
 };
+use anneal_definition::{ParameterValues, push_pointer};
 use anneal_proto::v1;
 use anneal_tf_modules::Config;
 use anneal_tf_modules::backend::{Backend, LOCAL_PREFIX, normalized, url_location};
 use anneal_tf_plan::{ReadRequest, Response};
 use anneal_tf_syntax::{Diagnostic, Diagnostics};
-use anneal_tf_value::{Marks, Value, convert, json};
+use anneal_tf_value::{Marks, Step, Value, convert, json};
 
 use super::usage::Usage;
 use super::{backends, neighbour, with_outputs};
@@ -370,12 +370,30 @@ impl<'a> SourceStacks<'a> {
 /// Decodes an output's JSON value and converts the value to its recorded Terraform type. Without a
 /// type, as for a template's output, lists become tuples and maps become objects.
 fn typed(output: &OutputValue) -> Option<Value> {
-    let value = json::decode(&output.value.to_string()).ok()?;
+    let mut value = json::decode(&output.value.to_string()).ok()?;
+    if !output.unknown.is_empty() {
+        value = with_unknowns(&value, "", &output.unknown);
+    }
     let ty = json::decode_type(&output.ty).ok();
     let value = ty.and_then(|ty| convert(&value, &ty).ok()).unwrap_or(value);
     Some(if output.is_sensitive {
         value.with_marks(Marks::SENSITIVE)
     } else {
         value
+    })
+}
+
+/// Makes the parts at `unknown` unknown. `pointer` is the location of the untyped `value`.
+fn with_unknowns(value: &Value, pointer: &str, unknown: &[String]) -> Value {
+    if unknown.iter().any(|part| part == pointer) {
+        return Value::dynamic();
+    }
+    value.map_children(|step, child| {
+        let mut pointer = pointer.to_owned();
+        match step {
+            Step::Attribute(name) | Step::Key(name) => push_pointer(&mut pointer, &name),
+            Step::Index(index) => push_pointer(&mut pointer, &index.to_string()),
+        }
+        with_unknowns(child, &pointer, unknown)
     })
 }

@@ -76,6 +76,7 @@ impl Run<'_> {
             Err(error) => return Err(error.into()),
         };
         match compiled {
+            Err(_) if self.is_speculative() => Ok(None),
             Err(error) if matches!(self.request.purpose, Purpose::Preview) => {
                 diagnostics.push(Diagnostic {
                     severity: Severity::Warning,
@@ -192,7 +193,9 @@ impl Run<'_> {
         if is_extended || !compilation.deferred.is_empty() {
             compilation = anneal_tf_compile::compile(context, plan, options)?;
         }
-        remote_state::reject_pending(&compilation.compiled)?;
+        if !self.is_speculative() {
+            remote_state::reject_pending(&compilation.compiled)?;
+        }
         Ok(compilation)
     }
 

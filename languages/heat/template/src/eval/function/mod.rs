@@ -20,7 +20,10 @@ use anneal_definition::budget::{self, ChargeResult};
 use anneal_definition::value::{Callee, Value};
 use anneal_definition::{Limits, body};
 
-pub(crate) use path::{defer_coercion, failure, failure_message, select, select_parameter};
+pub(crate) use path::{
+    awaited_output, defer_coercion, failure, failure_message, select, select_parameter,
+    unknown_output,
+};
 use text::Strictness;
 
 /// Generates [`Function`] and [`TABLE`] from one row per function: the variant, the name used in

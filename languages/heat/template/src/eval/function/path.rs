@@ -1,5 +1,6 @@
 //! Path lookup in nested lists and maps, for `get_attr` and `get_param`.
 
+use anneal_definition::Reference;
 use anneal_definition::value::{Entries, Value};
 
 use super::Function;
@@ -8,6 +9,9 @@ use crate::eval::parameter::{self, KINDS, ParameterKind};
 /// The key that holds the error message in `{get_param: {error: MESSAGE}}`, the always-failing
 /// expression that [`failure`] builds.
 const ERROR: &str = "error";
+/// The keys of the expression that [`unknown_output`] builds.
+const OUTPUT: &str = "output";
+const STACK: &str = "stack";
 
 /// Returns the value at `path`, or null if the path does not exist (`get_attr` semantics).
 pub(crate) fn select(value: &Value, path: &[Value]) -> Value {
@@ -63,6 +67,30 @@ pub(crate) fn failure_message(value: &Value) -> Option<&str> {
         },
         _ => None,
     }
+}
+
+/// Returns an expression for an unknown part of the planned output `name` of another stack.
+///
+/// Only previews contain the expression `{get_param: {output: NAME, stack: STACK}}`, so it is never
+/// stored. Unlike `get_attr`, the expression adds no dependency.
+pub(crate) fn unknown_output(stack: &str, name: &str) -> Value {
+    let parts = [(OUTPUT, name), (STACK, stack)];
+    let parts = parts.map(|(key, text)| (key.to_owned(), Value::Text(text.to_owned())));
+    Value::call(Function::GetParam, Value::Map(Entries::from_iter(parts)))
+}
+
+/// Names the output if `arguments` are those of a call that [`unknown_output`] built.
+pub(crate) fn awaited_output(function: Function, arguments: &Value) -> Option<Reference> {
+    let (Function::GetParam, Value::Map(parts)) = (function, arguments) else {
+        return None;
+    };
+    let (Value::Text(stack), Value::Text(name)) = (parts.get(STACK)?, parts.get(OUTPUT)?) else {
+        return None;
+    };
+    Some(Reference {
+        resource: format!("stack {stack}"),
+        attribute: Some(name.clone()),
+    })
 }
 
 fn walk(value: &Value, path: &[Value]) -> Option<Value> {

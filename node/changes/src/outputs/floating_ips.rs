@@ -3,7 +3,6 @@
 //! A server's attributes are stored before a floating IP is associated with the server. Heat reads
 //! the addresses again for each output. Anneal takes them from the stack's floating IP resources.
 
-use anneal_changes::submission::values::{StackValues, present_instance};
 use anneal_definition::{KnownValue, Lookup};
 use anneal_statemachine::{
     StateMachine,
@@ -11,17 +10,21 @@ use anneal_statemachine::{
 };
 use serde_json::Value;
 
-const SERVER: &str = "OS::Nova::Server";
+use crate::submission::values::{StackValues, present_instance};
+
+pub(crate) const SERVER: &str = "OS::Nova::Server";
 const PORT: &str = "OS::Neutron::Port";
 /// The types whose attribute `show` is a floating IP.
-const FLOATING_IP_TYPES: [&str; 3] = [
+pub(crate) const FLOATING_IP_TYPES: [&str; 3] = [
     "OS::Neutron::FloatingIP",
     "OS::Neutron::FloatingIPAssociation",
     "OS::Nova::FloatingIPAssociation",
 ];
+/// The attributes of a server that list its addresses.
+pub(crate) const ADDRESS_ATTRIBUTES: [&str; 2] = ["networks", "addresses"];
 
 /// A stack's values, in which servers also list their floating IPs.
-pub(super) struct WithFloatingIps<'a>(pub(super) StackValues<'a>);
+pub struct WithFloatingIps<'a>(pub StackValues<'a>);
 
 impl WithFloatingIps<'_> {
     /// Names the floating IP resources that refer to `server` or to one of its ports.
@@ -55,7 +58,7 @@ impl Lookup for WithFloatingIps<'_> {
 
     fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
         let mut known = self.0.attribute(resource, attribute)?;
-        if matches!(attribute, "networks" | "addresses") {
+        if ADDRESS_ATTRIBUTES.contains(&attribute) {
             let names = (self.0.replica).read(|state| self.floating_ips(state, resource));
             for floating in names
                 .iter()
