@@ -25,7 +25,7 @@ pub(crate) struct Driver<'a> {
 }
 
 /// The result of submitting a plan.
-pub(super) enum Submitted<T = ()> {
+pub(crate) enum Submitted<T = ()> {
     Applied(T),
     /// The stack or the inputs changed after the plan was computed, so the plan was rejected.
     Stale(Failure),
