@@ -38,7 +38,7 @@ impl Api {
         mut received: ReceivedSubmission,
     ) -> Result<ReceivedSubmission, Status> {
         begin_read(&self.replica, false).await?;
-        check_request(&self.replica, &received).map_err(to_status)?;
+        check_request(self.replica.feature_level(), &received).map_err(to_status)?;
         let header = &received.header;
         let has_inputs = !header.parameters.is_empty()
             || !header.clear_parameters.is_empty()
@@ -94,7 +94,7 @@ impl Api {
     }
 }
 
-fn check_request(replica: &Replica, received: &ReceivedSubmission) -> Result<(), SubmitError> {
+fn check_request(level: u32, received: &ReceivedSubmission) -> Result<(), SubmitError> {
     let header = &received.header;
     let has_documents = match &header.configuration {
         // The document of a configuration is its saved plan.
@@ -103,7 +103,7 @@ fn check_request(replica: &Replica, received: &ReceivedSubmission) -> Result<(),
         }
         None => !received.document.data.is_empty() || !received.environments.is_empty(),
     };
-    let message = if replica.feature_level() < Feature::LinkedStacks.since() {
+    let message = if level < Feature::LinkedStacks.since() {
         "planning from a stored source requires a higher cluster feature level: run `anneal \
          cluster upgrade` first"
     } else if has_documents || !received.files.is_empty() || header.nested_update.is_some() {
@@ -147,4 +147,70 @@ fn expand(replica: &Replica, received: &mut ReceivedSubmission) -> Result<bool, 
         return Ok(false);
     }
     source::restore(replica, &current, received)
+}
+
+#[cfg(test)]
+mod tests {
+    use anneal_changes::submission::{Claim, SubmissionReceiver};
+    use anneal_statemachine::{command::StackOptions, digest::Digest};
+    use v1::text_part::Kind;
+
+    use super::{super::split_into_chunks, *};
+
+    fn check(level: u32, is_configuration: bool, kind: Option<Kind>) -> Result<(), String> {
+        let header = v1::SubmitHeader {
+            name: "app".to_owned(),
+            verb: v1::Verb::Update.into(),
+            configuration: is_configuration.then(Default::default),
+            stored_source: true,
+            ..Default::default()
+        };
+        let text = kind.map(|kind| v1::TextPart {
+            kind: kind.into(),
+            name: "a".to_owned(),
+            data: "a".into(),
+            ..Default::default()
+        });
+        let whole = v1::SubmitWhole {
+            header: Some(header),
+            texts: Vec::from_iter(text),
+        };
+        let mut receiver = SubmissionReceiver::new(Default::default(), Claim::unbounded());
+        split_into_chunks(whole).for_each(|chunk| receiver.push(chunk).unwrap());
+        check_request(level, &receiver.finish().unwrap()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn stored_source_needs_level_4_and_takes_no_documents() {
+        for (is_configuration, kinds) in [
+            (false, &[Kind::Template, Kind::Environment, Kind::File][..]),
+            (true, &[Kind::File, Kind::TerraformState]),
+        ] {
+            assert_eq!(check(4, is_configuration, None), Ok(()));
+            let error = check(3, is_configuration, None).unwrap_err();
+            assert!(error.contains("anneal cluster upgrade"), "{error}");
+            for kind in kinds {
+                let error = check(4, is_configuration, Some(*kind)).unwrap_err();
+                assert!(error.contains("cannot include"), "{error}");
+            }
+        }
+        assert_eq!(check(4, true, Some(Kind::PlanRecord)), Ok(()));
+    }
+
+    #[test]
+    fn stack_with_an_unchecked_backend_is_only_previewed() {
+        let is_usable = |tag: &str, publishes_state, is_applicable| {
+            let options = StackOptions {
+                source: Some(Digest([1; 32])),
+                tags: [tag.into()].into(),
+                publishes_state,
+                ..StackOptions::default()
+            };
+            source::find("app", &options, is_applicable).is_ok()
+        };
+        assert!(!is_usable("tf-imported=a:1", false, true));
+        assert!(is_usable("tf-imported=a:1", false, false));
+        assert!(is_usable("tf-imported=a:1", true, true));
+        assert!(is_usable("tf-imported=a:1:file", false, true));
+    }
 }
