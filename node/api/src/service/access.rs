@@ -15,9 +15,8 @@ use tonic::{Request, Response, Status};
 
 use super::{
     Api,
-    forward::{CallRoute, route_call},
+    forward::{CallRoute, on_leader, route_call},
     reads::begin_read,
-    stacks::on_leader,
 };
 use crate::{
     access::{

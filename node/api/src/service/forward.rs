@@ -286,3 +286,26 @@ fn leader_unreachable(leader: &LeaderHint, reason: &str, outcome_unknown: bool) 
         outcome_unknown,
     })
 }
+
+/// Authorizes a request. On the leader, the macro evaluates to the request's message. On any other
+/// member, it forwards the call and returns the leader's response from the enclosing function.
+macro_rules! on_leader {
+    ($api:expr, $request:expr, $client:ident, $call:ident) => {
+        on_leader!($api, $request, $client, $call, forward)
+    };
+    ($api:expr, $request:expr, $client:ident, $call:ident, $how:ident) => {{
+        let mut request = $request;
+        crate::access::permit::check(&mut request)?;
+        match route_call(&$api.replica, request.metadata()).await? {
+            CallRoute::Local => request.into_inner(),
+            CallRoute::Forward(leader) => {
+                return leader
+                    .$how(request.into_inner(), |channel, request| async move {
+                        $client::new(channel).$call(request).await
+                    })
+                    .await;
+            }
+        }
+    }};
+}
+pub(crate) use on_leader;

@@ -15,14 +15,13 @@ use tonic::{Request, Response, Status};
 use super::{
     Api,
     filter::ResourceFilter,
-    forward::{CallRoute, route_call},
+    forward::{CallRoute, on_leader, route_call},
     logs, operations,
     page_token::{self, ResourcePage},
     reads::retry_if_stack_changed,
     resource::{ResourceDetail, ResourceSnapshot, snapshot_resource},
     restart,
     reviews::Unplanned,
-    stacks::on_leader,
     target::parse_target,
 };
 use crate::{

@@ -25,10 +25,9 @@ use tonic::{Code, Request, Response, Status};
 use super::{
     Api,
     deployments::add_agent_metadata,
-    forward::{CallRoute, route_call},
+    forward::{CallRoute, on_leader, route_call},
     reads::{begin_read, retry_if_stack_changed},
     stack_gate::Restart,
-    stacks::on_leader,
     target::{parse_target, resource_not_found},
 };
 use crate::{

@@ -10,7 +10,7 @@ use anneal_definition::source_stack::{OutputValue, SourceOutput, SourceOutputs, 
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_statemachine::{StateMachine, access::Role, id::StackId, level::Feature};
 
-use super::{Api, downstream, links};
+use super::{Api, links};
 use crate::access::disclosure::Disclosure;
 
 /// A possible match when looking up the stack whose outputs a submission wants to read.
@@ -38,6 +38,23 @@ pub(super) fn has_role(header: &v1::SubmitHeader, role: Role, namespace: &str) -
         Role::from_name(&grant.role).is_some_and(|granted| granted >= role)
             && grant.namespace.as_ref().is_none_or(|it| it == namespace)
     })
+}
+
+/// Converts planned outputs, and withholds the sensitive ones unless `reads_secrets` is set.
+pub(super) fn decode(source: &v1::PlannedSource, reads_secrets: bool) -> SourceOutputs {
+    let decode = |output: &v1::PlannedOutput| match serde_json::from_str(&output.json) {
+        _ if output.sensitive && !reads_secrets => SourceOutput::Withheld,
+        _ if !output.error.is_empty() => SourceOutput::Unavailable(output.error.clone()),
+        Err(error) => SourceOutput::Unavailable(error.to_string()),
+        Ok(value) => SourceOutput::Known(OutputValue {
+            value,
+            ty: serde_json::from_str(&output.type_json).unwrap_or_default(),
+            is_sensitive: output.sensitive,
+            unknown: output.unknown_paths.clone(),
+        }),
+    };
+    let outputs = source.outputs.iter();
+    outputs.map(|it| (it.name.clone(), decode(it))).collect()
 }
 
 impl OutputReader for Api {
@@ -77,7 +94,7 @@ impl OutputReader for Api {
             Some(planned) if planned.is_destroyed => {
                 return Err(format!("stack {name} would be destroyed"));
             }
-            Some(planned) => downstream::outputs::decode(planned, reads_secrets),
+            Some(planned) => decode(planned, reads_secrets),
             None => {
                 let declared = self.declared_outputs(found.id);
                 let declared = declared.ok_or_else(|| format!("cannot read stack {name}"))?;

@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{
     Api,
     caller_credentials::with_credentials,
-    forward::{CallRoute, route_call},
+    forward::{CallRoute, on_leader, route_call},
     operations,
     outputs::OutputRenderer,
     reads::{begin_read, retry_if_stack_changed},
@@ -93,29 +93,6 @@ impl Api {
         self.start_work(outcome)
     }
 }
-
-/// Authorizes a request. On the leader, the macro evaluates to the request's message. On any other
-/// member, it forwards the call and returns the leader's response from the enclosing function.
-macro_rules! on_leader {
-    ($api:expr, $request:expr, $client:ident, $call:ident) => {
-        on_leader!($api, $request, $client, $call, forward)
-    };
-    ($api:expr, $request:expr, $client:ident, $call:ident, $how:ident) => {{
-        let mut request = $request;
-        crate::access::permit::check(&mut request)?;
-        match route_call(&$api.replica, request.metadata()).await? {
-            CallRoute::Local => request.into_inner(),
-            CallRoute::Forward(leader) => {
-                return leader
-                    .$how(request.into_inner(), |channel, request| async move {
-                        $client::new(channel).$call(request).await
-                    })
-                    .await;
-            }
-        }
-    }};
-}
-pub(crate) use on_leader;
 
 /// Like `on_leader`, but evaluates to the message and the caller's provider credentials.
 macro_rules! on_leader_as_caller {

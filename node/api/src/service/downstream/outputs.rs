@@ -3,22 +3,7 @@
 use anneal_definition::source_stack::{OutputValue, SourceOutput, SourceOutputs, SourceStack};
 use anneal_proto::v1;
 
-/// Converts planned outputs, and withholds the sensitive ones unless `reads_secrets` is set.
-pub(in crate::service) fn decode(source: &v1::PlannedSource, reads_secrets: bool) -> SourceOutputs {
-    let decode = |output: &v1::PlannedOutput| match serde_json::from_str(&output.json) {
-        _ if output.sensitive && !reads_secrets => SourceOutput::Withheld,
-        _ if !output.error.is_empty() => SourceOutput::Unavailable(output.error.clone()),
-        Err(error) => SourceOutput::Unavailable(error.to_string()),
-        Ok(value) => SourceOutput::Known(OutputValue {
-            value,
-            ty: serde_json::from_str(&output.type_json).unwrap_or_default(),
-            is_sensitive: output.sensitive,
-            unknown: output.unknown_paths.clone(),
-        }),
-    };
-    let outputs = source.outputs.iter();
-    outputs.map(|it| (it.name.clone(), decode(it))).collect()
-}
+use crate::service::source_stacks::decode;
 
 /// Returns the outputs as the reader last read them.
 pub(super) fn recorded(record: &SourceStack, stack_id: u64) -> v1::PlannedSource {
