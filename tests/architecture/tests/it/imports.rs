@@ -1,12 +1,13 @@
-//! Builds the import graph between the top-level modules of a crate, ignoring test-only code.
+//! Builds the import graph between sibling modules of a crate, ignoring test-only code.
 //!
-//! Module `a` imports module `b` if `a` contains a path such as `crate::b::Item`, or its equivalent
-//! with `super::`. The path may be in a `use` item, in code, or in the arguments of a macro or
-//! attribute.
+//! Module `a` imports its sibling `b` if `a` or a module inside `a` contains a path that leads into
+//! `b`, such as `crate::b::Item` or `super::b::Item`. The path may be in a `use` item, in code, or
+//! in the arguments of a macro or attribute.
 //!
-//! If the crate root imports or re-exports an item, using that item counts as importing the module
-//! that defines it. Items defined in the root file belong to no module. Method calls are not
-//! detected, because that would require type information.
+//! If a parent imports or re-exports an item, using that item counts as importing the item's own
+//! module. Paths between a module and its own descendants are not edges. A glob import of the crate
+//! root imports every top-level module; through any other parent's glob, only qualified paths count.
+//! Method calls are not detected, because that would require type information.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,14 +16,18 @@ use proc_macro2::{TokenStream, TokenTree};
 use syn::visit::{self, Visit};
 use syn::{Attribute, Expr, ExprLit, ImplItem, Item, ItemMod, Lit, Meta, UseTree};
 
-/// Maps each module to the modules that it imports. Each edge stores the path of one file that
-/// contains the import.
+/// Maps each module, such as `a::b`, to its imported siblings. Each edge stores the path of
+/// one file that contains the import.
 pub(super) type ImportGraph = BTreeMap<String, BTreeMap<String, PathBuf>>;
 
 /// Returns the contents of a source file, or `None` if the file does not exist.
 pub(super) type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
 
 const GLOB: &str = "*";
+
+/// Maximum number of `use` items through which a path is followed. The limit ends the search in an
+/// import such as `use anyhow::anyhow`, which appears to refer to itself.
+const MAX_IMPORT_HOPS: usize = 4;
 
 /// Builds the graph of the library or binary whose root file is `root`.
 pub(super) fn import_graph(root: &Path, read_file: ReadFile<'_>) -> ImportGraph {
@@ -34,27 +39,39 @@ pub(super) fn import_graph(root: &Path, read_file: ReadFile<'_>) -> ImportGraph 
             directory: root.parent().expect("a directory").to_owned(),
         },
         modules: BTreeMap::new(),
-        root_imports: Vec::new(),
         references: Vec::new(),
     };
     collector.visit_current_file();
 
     let mut graph = ImportGraph::new();
-    for Reference { from, name, file } in &collector.references {
-        for to in collector.resolve(name).into_iter().filter(|to| to != from) {
-            let edges = graph.entry(from.clone()).or_default();
-            edges.entry(to).or_insert_with(|| file.clone());
+    for Reference { from, path, file } in &collector.references {
+        for to in collector.resolve(from, from, path, MAX_IMPORT_HOPS) {
+            // A longer path is a child of `from`.
+            if let Some(sibling) = from.get(..to.len()) {
+                let edges = graph.entry(sibling.join("::")).or_default();
+                edges.entry(to.join("::")).or_insert_with(|| file.clone());
+            }
         }
     }
     graph
 }
 
-/// A path of the form `crate::NAME` that appears in the top-level module `from`. `name` is the
-/// segment after `crate::`.
+/// The names of the modules from the crate root down to a module.
+type ModulePath = Vec<String>;
+
+/// A path that appears in the module `from`.
 struct Reference {
-    from: String,
-    name: String,
+    from: ModulePath,
+    path: Vec<String>,
     file: PathBuf,
+}
+
+/// The names that a module binds.
+#[derive(Default)]
+struct Module {
+    /// The module's items and re-exports. Used to resolve glob imports.
+    declared: Vec<String>,
+    imports: Vec<Import>,
 }
 
 /// A leaf of a `use` tree: the name that it binds (or [`GLOB`]), and the full path.
@@ -65,7 +82,7 @@ struct Import {
 
 /// The visitor's current location in the module tree.
 struct Scope {
-    module: Vec<String>,
+    module: ModulePath,
     file: PathBuf,
     /// The directory that holds the files of child modules.
     directory: PathBuf,
@@ -74,9 +91,7 @@ struct Scope {
 struct Collector<'a> {
     read_file: ReadFile<'a>,
     scope: Scope,
-    /// Maps each top-level module to all names declared inside it. Used to resolve glob imports.
-    modules: BTreeMap<String, Vec<String>>,
-    root_imports: Vec<Import>,
+    modules: BTreeMap<ModulePath, Module>,
     references: Vec<Reference>,
 }
 
@@ -114,27 +129,16 @@ impl Collector<'_> {
         }
     }
 
-    /// Records that the current top-level module depends on the item that `path` names. Ignores
-    /// paths that do not reach the crate root through `crate::` or enough `super::` segments.
+    /// Records a path in the current module. A single name needs no record, because a `use` item
+    /// has imported that name.
     fn record(&mut self, path: &[String]) {
-        let Some(from) = self.scope.module.first() else {
-            return;
-        };
-        let path = path.strip_prefix(&["self".to_owned()]).unwrap_or(path);
-        let supers = path
-            .iter()
-            .take_while(|segment| *segment == "super")
-            .count();
-        let name = match path {
-            [first, name, ..] if first == "crate" => Some(name),
-            _ if supers == self.scope.module.len() => path.get(supers),
-            _ => None,
-        };
-        self.references.extend(name.map(|name| Reference {
-            from: from.clone(),
-            name: name.clone(),
-            file: self.scope.file.clone(),
-        }));
+        if path.len() > 1 {
+            self.references.push(Reference {
+                from: self.scope.module.clone(),
+                path: path.to_vec(),
+                file: self.scope.file.clone(),
+            });
+        }
     }
 
     /// Scans a token stream that `syn` does not parse, such as macro arguments, and records the
@@ -160,32 +164,65 @@ impl Collector<'_> {
         self.record(&path);
     }
 
-    fn declare(&mut self, name: String) {
-        if let Some(module) = self.scope.module.first() {
-            self.modules.entry(module.clone()).or_default().push(name);
+    fn current_module(&mut self) -> &mut Module {
+        self.modules.entry(self.scope.module.clone()).or_default()
+    }
+
+    /// Follows `path` from the module `scope`, and returns the first module on the way that does not
+    /// contain `from`. A glob can lead to several modules, and an external path leads to none.
+    fn resolve(
+        &self,
+        from: &[String],
+        scope: &[String],
+        path: &[String],
+        hops: usize,
+    ) -> Vec<ModulePath> {
+        if !from.starts_with(scope) {
+            return vec![scope.to_vec()];
+        }
+        let Some((name, rest)) = path.split_first() else {
+            return Vec::new();
+        };
+        let child = [scope, std::slice::from_ref(name)].concat();
+        match name.as_str() {
+            "crate" => self.resolve(from, &[], rest, hops),
+            "self" => self.resolve(from, scope, rest, hops),
+            "super" => self.resolve(from, parent(scope), rest, hops),
+            GLOB if scope.is_empty() => (self.modules.keys())
+                .filter(|module| module.len() == 1 && !from.starts_with(module))
+                .cloned()
+                .collect(),
+            _ if self.modules.contains_key(&child) => self.resolve(from, &child, rest, hops),
+            _ if hops == 0 => Vec::new(),
+            _ => {
+                let mut found = Vec::new();
+                for import in self.modules.get(scope).iter().flat_map(|it| &it.imports) {
+                    if import.name == *name {
+                        let path = [&import.path, rest].concat();
+                        found.extend(self.resolve(from, scope, &path, hops - 1));
+                    } else if import.name == GLOB {
+                        let sources = self.resolve(from, scope, &import.path, hops - 1);
+                        if sources.is_empty() {
+                            let path = [parent(&import.path), path].concat();
+                            found.extend(self.resolve(from, scope, &path, hops - 1));
+                        }
+                        found.extend(sources.into_iter().filter(|it| self.declares(it, name)));
+                    }
+                }
+                found
+            }
         }
     }
 
-    /// Returns the top-level modules that the path `crate::NAME` can refer to. `name` is either a
-    /// module itself, or an item that the crate root imports from a module.
-    fn resolve(&self, name: &str) -> Vec<String> {
-        let provides = |module: &String, declared: &[String]| {
-            let mut imports = self.root_imports.iter().filter(|import| {
-                let mut segments = import.path.iter();
-                segments.find(|segment| *segment != "crate" && *segment != "self") == Some(module)
-            });
-            let is_declared = || declared.iter().any(|declared| declared == name);
-            name == GLOB
-                || name == module
-                || imports
-                    .any(|import| import.name == name || (import.name == GLOB && is_declared()))
-        };
-        self.modules
-            .iter()
-            .filter(|(module, declared)| provides(module, declared))
-            .map(|(module, _)| module.clone())
-            .collect()
+    /// Returns whether `module`, or any descendant, declares `name`.
+    fn declares(&self, module: &[String], name: &String) -> bool {
+        (self.modules.iter())
+            .any(|(path, inner)| path.starts_with(module) && inner.declared.contains(name))
     }
+}
+
+fn parent(module: &[String]) -> &[String] {
+    module.split_last().map_or(module, |(_, parent)| parent)
 }
 
 impl<'ast> Visit<'ast> for Collector<'_> {
@@ -193,7 +230,7 @@ impl<'ast> Visit<'ast> for Collector<'_> {
         let (attributes, name) = attributes_and_name(item);
         if !is_test_only(attributes) {
             if let Some(name) = name {
-                self.declare(name.to_string());
+                self.current_module().declared.push(name.to_string());
             }
             visit::visit_item(self, item);
         }
@@ -207,7 +244,7 @@ impl<'ast> Visit<'ast> for Collector<'_> {
 
     fn visit_item_mod(&mut self, item: &'ast ItemMod) {
         let child = self.child_scope(item);
-        self.modules.entry(child.module[0].clone()).or_default();
+        self.modules.entry(child.module.clone()).or_default();
         let parent = std::mem::replace(&mut self.scope, child);
         match &item.content {
             Some((_, items)) => items.iter().for_each(|item| self.visit_item(item)),
@@ -219,11 +256,11 @@ impl<'ast> Visit<'ast> for Collector<'_> {
     fn visit_item_use(&mut self, item: &'ast syn::ItemUse) {
         for import in flatten(&item.tree, &[]) {
             self.record(&import.path);
-            if self.scope.module.is_empty() {
-                self.root_imports.push(import);
-            } else if !matches!(item.vis, syn::Visibility::Inherited) {
-                self.declare(import.name);
+            let module = self.current_module();
+            if !matches!(item.vis, syn::Visibility::Inherited) {
+                module.declared.push(import.name.clone());
             }
+            module.imports.push(import);
         }
     }
 
