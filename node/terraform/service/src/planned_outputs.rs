@@ -115,8 +115,13 @@ impl<'a> PlannedObjects<'a> {
     }
 
     fn has_secret(&self, value: &Value) -> bool {
-        (value.as_str()).is_some_and(|text| self.secrets.iter().any(|secret| text.contains(secret)))
-            || value.children().any(|child| self.has_secret(child))
+        // A short secret occurs in public text by chance.
+        let quotes = |text: &str, secret: &str| {
+            anneal_mask::is_masked_in_plan(secret, false) && text.contains(secret)
+        };
+        (value.as_str().filter(|text| !text.is_empty())).is_some_and(|text| {
+            self.secrets.contains(text) || self.secrets.iter().any(|secret| quotes(text, secret))
+        }) || value.children().any(|child| self.has_secret(child))
     }
 
     /// Predicts whether an engine marks `attribute`, whose new value is `value`.

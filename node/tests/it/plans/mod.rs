@@ -9,6 +9,7 @@ mod credentials;
 mod data_sources;
 mod heat;
 mod levels;
+mod outputs;
 mod protection;
 mod random;
 mod renames;
@@ -78,8 +79,12 @@ impl Fixture {
     }
 
     async fn configured(settings: impl FnOnce(&mut Config)) -> Self {
+        Self::with_registry(Registry::built_in(&Companion::this_program()), settings).await
+    }
+
+    /// Starts a member with the types of `registry` and of the fake cloud.
+    async fn with_registry(mut registry: Registry, settings: impl FnOnce(&mut Config)) -> Self {
         let cloud = Arc::new(Cloud::new());
-        let mut registry = Registry::built_in(&Companion::this_program());
         registry.add(cloud.clone()).unwrap();
         let server = TestServer::with_registry(registry, settings).await;
         Self { server, cloud }

@@ -23,7 +23,7 @@ fn value(rng: &mut StdRng, earlier: &[String]) -> Value {
 
 /// Generates random resources for a template. About 85% of the random choices come from `base`, and
 /// the rest from `edits`. Two calls with the same `base` therefore produce similar templates.
-fn resources(mut base: StdRng, edits: &mut StdRng) -> Value {
+pub(super) fn resources(mut base: StdRng, edits: &mut StdRng) -> Value {
     let mut choice = || match (base.random(), edits.random_bool(0.15)) {
         (seed, false) => StdRng::seed_from_u64(seed),
         (_, true) => StdRng::seed_from_u64(edits.random()),
@@ -50,7 +50,7 @@ fn resources(mut base: StdRng, edits: &mut StdRng) -> Value {
     resources
 }
 
-fn add_drift(fixture: &Fixture, rng: &mut StdRng) {
+pub(super) fn add_drift(fixture: &Fixture, rng: &mut StdRng) {
     for _ in 0..rng.random_range(0..3) {
         let resource = format!("r{}", rng.random_range(0..RESOURCES));
         match ["zone", "size", "image", ""].choose(rng) {
