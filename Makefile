@@ -350,6 +350,9 @@ compare/providers: setup ## Apply with a 2023 release of a real provider, and up
 compare/hcl-round-trip: debug-binary ## Move the objects of the configurations in DIRS from tofu to Anneal and back, on moto
 	@python3 -B tests/hcl/round_trip.py --anneal "$(DEBUG_BINARY)" $(HCL_FLAGS) $(or $(DIRS),tests/hcl/round-trip)
 
+compare/linked: debug-binary ## Compare the downstream plan of examples/linked/aws with what applying the stacks does, on moto
+	@python3 -B tests/hcl/linked.py --anneal "$(DEBUG_BINARY)" $(HCL_FLAGS)
+
 compare/hcl-openstack: openstack-cloud debug-binary ## Move a network and a server from tofu to Anneal and back, with Terraform's OpenStack provider (IMAGE, FLAVOR)
 	@TF_VAR_image="$(IMAGE)" TF_VAR_flavor="$(FLAVOR)" \
 		python3 -B tests/hcl/round_trip.py --anneal "$(DEBUG_BINARY)" --openstack tests/hcl/openstack
@@ -359,6 +362,7 @@ compare/hcl-expressions: ## Compare the results of 100,000 random expressions wi
 	@python3 -B tests/hcl/expressions/compare.py --cases 100000 --anneal "$(CARGO_TARGET_DIR)/release/examples/answers"
 
 TOFU_TOOLS = $(CARGO_TARGET_DIR)/tofu-tools
+TOFU_PACKAGES = opentofu terragrunt conftest rclone terraform-provider-aws terraform-provider-random
 
 compare/fmt: debug-binary ## Compare fmt with tofu's on ten public repositories and on mangled copies (CLONES=DIR holds OWNER/NAME/; ONLY=pattern)
 	@python3 -B tests/hcl/fmt.py --anneal "$(DEBUG_BINARY)" --only "$$ONLY" --seed $(SEED) \
@@ -373,7 +377,7 @@ $(AZURITE)/ready:
 	@npm install --prefix "$(@D)" --ignore-scripts --no-audit --no-fund azurite@$(AZURITE_VERSION) && touch "$@"
 
 compare/wrappers: debug-binary $(AZURITE)/ready ## Run Terragrunt, Ansible, tftest and conftest on Anneal, and share remote states with tofu (needs micromamba and npm; ONLY=pattern)
-	@scripts/conda.sh "$(TOFU_TOOLS)" opentofu terragrunt conftest rclone terraform-provider-aws terraform-provider-random
+	@scripts/conda.sh "$(TOFU_TOOLS)" $(TOFU_PACKAGES)
 	@python=$$(scripts/venv.sh wrappers) && PATH="$(abspath $(AZURITE))/node_modules/.bin:$$PATH" PYTHONPATH=tests/hcl \
 		"$$python" -B tests/hcl/wrappers --anneal "$(DEBUG_BINARY)" \
 		--tools "$(TOFU_TOOLS)" $(MOTO_FLAG) --only "$$ONLY" $(if $(ENGINE),--engine "$(ENGINE)")
@@ -446,6 +450,10 @@ bench/beside-graphs: build ## Compare templates with Terraform or OpenTofu, if i
 
 bench/beside-modules: build ## Compare CPU time with that of TOFU=tofu on 1,000 resources in 100 modules, with a member and with local state
 	@$(CARGO) run --release --locked -p anneal-bench -- beside-modules --tofu "$(or $(TOFU),tofu)"
+
+bench/downstream: build ## Compare a downstream plan among 11 and 1,000 stacks, and with Terragrunt on 50 units (needs micromamba)
+	@scripts/conda.sh "$(TOFU_TOOLS)" $(TOFU_PACKAGES)
+	@$(CARGO) run --release --locked -p anneal-bench -- downstream --tools "$(TOFU_TOOLS)/bin"
 
 bench/hcl: build ## Compare validate and plan with tofu on the configurations in DIRS and on 10,000 instances
 	@python3 -B tests/hcl/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) $(DIRS)

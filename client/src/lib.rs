@@ -69,6 +69,7 @@ mod stacks;
 mod stored_files;
 mod submission;
 mod submit;
+mod support;
 mod token;
 mod watch;
 mod webhooks;

@@ -53,6 +53,7 @@ impl Client {
         let submission = request.submission.take().unwrap_or_default();
         let mut header = self.annotate(submission.header.unwrap_or_default());
         header.request_id = request_id.to_string();
+        Box::pin(self.require_support(&header)).await?;
         let send = |texts| {
             let header = Some(header.clone());
             let request = v1::CreateReviewRequest {

@@ -110,6 +110,11 @@ pub struct PlanOptions {
     /// Whether the plan is for readers who may not see secrets, and so also masks short secrets
     /// inside public values.
     pub is_for_viewers: bool,
+    /// Whether to plan the template and the inputs of the stack's last apply. The submission must be
+    /// an update with an empty document. Requires feature level 4.
+    pub stored_source: bool,
+    /// If set, also plans the stacks that read the changed outputs. Requires feature level 4.
+    pub downstream: Option<v1::Downstream>,
 }
 
 impl From<SubmitOptions> for PlanOptions {
@@ -230,8 +235,8 @@ impl Submission {
             template_link: plan.template_link.clone(),
             is_for_viewers: plan.is_for_viewers,
             note: None,
-            stored_source: false,
-            downstream: None,
+            stored_source: plan.stored_source,
+            downstream: plan.downstream.clone(),
             returns_outputs: false,
             planned_sources: Vec::new(),
             is_auto_approved: plan.is_auto_approved,

@@ -9,6 +9,7 @@ use crate::{
     crash::{self, CompiledBy, CrashGuard},
     stacks::stacks_stub,
     submission::{PlanOptions, encode, whole_parts},
+    support::require_downstream,
 };
 
 impl Client {
@@ -63,6 +64,11 @@ impl Client {
         header: &v1::SubmitHeader,
         documents: Vec<v1::TextPart>,
     ) -> Result<v1::SubmitReply, Error> {
+        Box::pin(self.require_support(header)).await?;
+        let header = &v1::SubmitHeader {
+            downstream: None,
+            ..header.clone()
+        };
         let (effect, documents) = (SideEffect::Mutation(request_id), &documents);
         let mut may_resend = true;
         loop {
@@ -142,6 +148,7 @@ impl Client {
         header: &v1::SubmitHeader,
         documents: Vec<v1::TextPart>,
     ) -> Result<Preview, Error> {
+        Box::pin(self.require_support(header)).await?;
         let (guard, documents) = (&CrashGuard::new(CompiledBy::Leader), &documents);
         let header = &v1::SubmitHeader {
             reports_progress: self.plan_progress.is_some(),
@@ -165,9 +172,12 @@ impl Client {
                 )),
             }
         };
-        self.caller
+        let preview = self
+            .caller
             .call(ResponseTimeout::Guarded(guard), SideEffect::None, send)
-            .await
+            .await?;
+        require_downstream(header, &preview.summary)?;
+        Ok(preview)
     }
 
     /// Compiles a submission against the cluster's providers, and returns all problems.

@@ -31,8 +31,8 @@ pub(crate) fn words(name: &str) -> Outcome<Vec<OsString>> {
     Ok(words.into_iter().map(Into::into).collect())
 }
 
-/// Returns `false` if the command line selects a template, which Terraform's variables must not
-/// influence.
+/// Returns `false` if the command line selects a template or a stored source, which Terraform's
+/// variables must not influence.
 pub(crate) fn selects_configuration(arguments: &[OsString]) -> bool {
     let root = Cli::command().ignore_errors(true);
     let Ok(root) = root.try_get_matches_from(arguments) else {
@@ -41,6 +41,9 @@ pub(crate) fn selects_configuration(arguments: &[OsString]) -> bool {
     let Some((command, matches)) = root.subcommand() else {
         return false;
     };
+    if matches!(matches.try_get_one("stored"), Ok(Some(true))) {
+        return false;
+    }
     let base = root.get_one::<PathBuf>("chdir");
     let base = base.map_or(Path::new("."), PathBuf::as_path);
     let mut ids = ["file", "source", "path", "name"].into_iter();

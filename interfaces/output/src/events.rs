@@ -70,6 +70,9 @@ impl EventColumns {
         {
             message = message.replace("the template", "the configuration").into();
         }
+        if event.kind == "revised" {
+            message = crate::history::without_doubled_by(&message).into();
+        }
         let (time, message) = (text::time(event.time_ms), text::indented(&message, 4));
         let line = format!(
             "{time}  {name:>0$}  {kind:<KIND_WIDTH$}  {message}",
@@ -95,6 +98,17 @@ fn without_repeated_kind<'a>(kind: &str, message: &'a str) -> &'a str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn revision_of_a_review_says_by_once() {
+        let line = EventColumns::default().line(&v1::Event {
+            kind: "revised".into(),
+            text: "revision 1, by planned by token ci, approved by token ben".into(),
+            ..Default::default()
+        });
+        let expected = "revision 1, planned by token ci, approved by token ben";
+        assert!(line.ends_with(expected), "{line}");
+    }
 
     #[test]
     fn lines_are_aligned_and_say_each_thing_once() {

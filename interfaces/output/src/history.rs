@@ -44,7 +44,8 @@ pub fn render(revision: &v1::Revision) -> String {
     let (number, time) = (revision.revision, text::time(revision.time_ms));
     let mut out = format!("Revision {number}, {time}");
     if !revision.by.is_empty() {
-        out += &format!(", by {}", text::one_line(&revision.by));
+        let author = format!(", by {}", text::one_line(&revision.by));
+        out += &without_doubled_by(&author);
     }
     out.push('\n');
     let note = revision.note.clone().unwrap_or_default();
@@ -62,6 +63,11 @@ pub fn render(revision: &v1::Revision) -> String {
     out + &revision.plan.as_ref().map_or_else(absent, render_plan)
 }
 
+/// Corrects ", by AUTHOR" for an applied review, whose author is stored as "planned by …".
+pub(crate) fn without_doubled_by(text: &str) -> String {
+    text.replacen(", by planned by ", ", planned by ", 1)
+}
+
 /// Formats a commit with its branch.
 pub(crate) fn commit(commit: &str, branch: &str) -> String {
     match branch {
@@ -73,11 +79,7 @@ pub(crate) fn commit(commit: &str, branch: &str) -> String {
 /// Formats the plan that a revision or a closed review keeps.
 pub(crate) fn render_plan(plan: &v1::RecordedPlan) -> String {
     let mut out = String::new();
-    for resource in &plan.resources {
-        let shown = v1::PreviewResource {
-            name: crate::address::with_addresses(&resource.name).into_owned(),
-            ..resource.clone()
-        };
+    for shown in addressed(plan) {
         out += &format!("{}\n{}", plan::heading(&shown), plan::details(&shown));
     }
     if plan.omitted > 0 {
@@ -89,6 +91,14 @@ pub(crate) fn render_plan(plan: &v1::RecordedPlan) -> String {
         out += "  The plan changed no resource.\n";
     }
     out
+}
+
+/// Returns the resources of `plan`, with Terraform's addresses as their names.
+pub(crate) fn addressed(plan: &v1::RecordedPlan) -> Vec<v1::PreviewResource> {
+    Vec::from_iter(plan.resources.iter().map(|resource| v1::PreviewResource {
+        name: crate::address::with_addresses(&resource.name).into_owned(),
+        ..resource.clone()
+    }))
 }
 
 /// JSON representation of the plan that a revision or a closed review keeps.

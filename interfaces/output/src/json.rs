@@ -71,6 +71,14 @@ pub struct Stack {
     allow_destructive_repair: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     out_of_date: Vec<ChangedSource>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    sources: Vec<SourceName>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    review_when_out_of_date: bool,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    open_review: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    review_problem: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     publication: Option<Publication>,
 }
@@ -85,9 +93,16 @@ struct Publication {
     serial: u64,
 }
 
+/// JSON representation of a stack whose outputs another stack has read.
+#[derive(Debug, Serialize)]
+struct SourceName {
+    namespace: String,
+    name: String,
+}
+
 /// JSON representation of a stack whose outputs have changed since another stack read them.
 #[derive(Debug, Serialize)]
-struct ChangedSource {
+pub(crate) struct ChangedSource {
     namespace: String,
     name: String,
     change: String,
@@ -131,6 +146,13 @@ impl Stack {
             unreadable: stack.unreadable,
             lacks_check_credentials: stack.lacks_check_credentials,
             out_of_date: stack.out_of_date.into_iter().map(Into::into).collect(),
+            sources: Vec::from_iter(stack.sources.into_iter().map(|source| SourceName {
+                namespace: source.namespace,
+                name: source.name,
+            })),
+            review_when_out_of_date: (stack.options).is_some_and(|it| it.review_when_out_of_date()),
+            open_review: stack.open_review,
+            review_problem: stack.review_problem,
             publication: stack.publication.map(|publication| Publication {
                 backend: publication.backend,
                 status: publication.status,

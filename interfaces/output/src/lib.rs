@@ -25,6 +25,7 @@ pub mod plan_json;
 pub mod plan_status;
 pub mod problems;
 pub mod progress;
+pub mod readers;
 pub mod review;
 mod running;
 pub mod schema;

@@ -5,14 +5,14 @@
 
 use anneal_client::{StackName, v1};
 
-use super::{address, plan, review, text};
+use super::{address, plan, readers, review, text};
 
 /// Maximum size of the plan's text, in bytes. GitHub accepts comments of 65,536 characters.
 const MAX_TEXT_BYTES: usize = 50_000;
 /// Maximum size of each list above the plan, in bytes.
 const MAX_LIST_BYTES: usize = 4_000;
 
-/// Formats a plan whose form for a terminal is `rendered`.
+/// Formats a plan whose form for a terminal, without its readers, is `rendered`.
 pub fn plan(
     stack: &StackName,
     summary: &v1::PreviewSummary,
@@ -29,13 +29,29 @@ pub fn plan(
     let destroyed = String::from_iter(resources.iter().filter_map(destruction));
     let warnings = summary.warnings.iter();
     let warnings = String::from_iter(warnings.map(|warning| format!("{}\n", warning.message)));
-    for (title, list) in [("This plan destroys", destroyed), ("Warnings", warnings)] {
+    let lists = [
+        ("This plan destroys", destroyed),
+        (readers::TITLE, readers::overview(stack, summary)),
+        ("Warnings", warnings),
+    ];
+    for (title, list) in lists {
         if !list.is_empty() {
             out += &format!("**{title}:**\n\n{}\n", code_block(&list, MAX_LIST_BYTES));
         }
     }
-    let block = code_block(rendered, MAX_TEXT_BYTES);
-    out + &format!("<details><summary>Show the plan</summary>\n\n{block}\n</details>\n")
+    if !summary.is_downstream || summary.readers.is_empty() {
+        return out + &collapsed("Show the plan", rendered, MAX_TEXT_BYTES);
+    }
+    let downstream = readers::render(stack, summary);
+    let limit = (MAX_TEXT_BYTES / 2).max(MAX_TEXT_BYTES.saturating_sub(downstream.len()));
+    let rest = MAX_TEXT_BYTES - limit.min(rendered.len());
+    out += &collapsed("Show the plan", rendered, limit);
+    out + "\n" + &collapsed("Show the plans of the other stacks", &downstream, rest)
+}
+
+fn collapsed(title: &str, content: &str, limit: usize) -> String {
+    let block = code_block(content, limit);
+    format!("<details><summary>{title}</summary>\n\n{block}\n</details>\n")
 }
 
 /// Formats a review, with its plan.
@@ -53,12 +69,12 @@ pub fn review(details: &v1::ReviewDetails) -> String {
         &review::stack(&review),
         &summary,
         resources,
-        &review::render(details),
+        &review::render_without_readers(details),
     )
 }
 
 /// Returns a line for `resource` if the plan may destroy one of its objects.
-fn destruction(resource: &v1::PreviewResource) -> Option<String> {
+pub(crate) fn destruction(resource: &v1::PreviewResource) -> Option<String> {
     let effect = match resource.action.as_str() {
         _ if resource.nests => return None,
         "delete" => "deleted",

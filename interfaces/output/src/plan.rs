@@ -211,7 +211,7 @@ fn elapsed_since(time_ms: u64) -> Duration {
         .saturating_sub(Duration::from_millis(time_ms))
 }
 
-fn destruction_warnings(resources: &[v1::PreviewResource]) -> String {
+pub(super) fn destruction_warnings(resources: &[v1::PreviewResource]) -> String {
     let (mut certain, mut possible) = (Vec::new(), Vec::new());
     for resource in resources.iter().filter(|it| it.stateful) {
         match Effect::of(resource) {
@@ -234,7 +234,7 @@ pub(super) fn destruction_warning(modal_verb: &str, names: &[&str]) -> String {
     format!("WARNING: {objects} {modal_verb} be DESTROYED:\n{listed}")
 }
 
-fn name_list(names: &[&str]) -> String {
+pub(super) fn name_list(names: &[&str]) -> String {
     let shown = &names[..names.len().min(MAX_LISTED_NAMES)];
     let listed = text::one_line(&shown.join(", "));
     match names.len() - shown.len() {

@@ -1,10 +1,12 @@
-//! The JSON schema of plans, which scripts rely on. Every field is always present.
+//! The JSON schema of plans, which scripts rely on. The fields about readers are present only if
+//! they say something, and every other field is always present.
 
 use anneal_client::{StackName, v1};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::json::{Problem, value};
+use super::history::RecordedPlan;
+use super::json::{ChangedSource, Problem, value};
 use super::text::non_empty;
 use super::{plan, text};
 
@@ -36,6 +38,13 @@ pub struct PlanJson {
     /// Time at which Anneal last read the objects that this plan does not change. Null if the time
     /// is unknown, or if the plan itself read every object (`refreshed`).
     observed_at: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    readers: Vec<Reader>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hidden_readers: Option<u64>,
+    /// Whether the readers were planned.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    downstream: bool,
 }
 
 impl PlanJson {
@@ -68,6 +77,39 @@ impl PlanJson {
             deferred: summary.deferred,
             refreshed: summary.refreshed,
             observed_at: has_time.then(|| text::time(summary.observed_ms)),
+            readers: summary.readers.into_iter().map(Into::into).collect(),
+            hidden_readers: Some(summary.hidden_readers).filter(|count| *count > 0),
+            downstream: summary.is_downstream,
+        }
+    }
+}
+
+/// A stack that reads a changed output. Only a downstream plan fills the fields from `status` on.
+#[derive(Debug, Serialize)]
+struct Reader {
+    namespace: String,
+    name: String,
+    sources: Vec<ChangedSource>,
+    status: Option<String>,
+    problem: Option<String>,
+    plan: Option<RecordedPlan>,
+    unrelated: Option<RecordedPlan>,
+    deferred: Vec<String>,
+    warnings: Vec<Problem>,
+}
+
+impl From<v1::Reader> for Reader {
+    fn from(reader: v1::Reader) -> Self {
+        Self {
+            namespace: reader.namespace,
+            name: reader.name,
+            sources: reader.sources.into_iter().map(Into::into).collect(),
+            status: non_empty(reader.status),
+            problem: non_empty(reader.problem),
+            plan: reader.plan.map(Into::into),
+            unrelated: reader.unrelated.map(Into::into),
+            deferred: reader.deferred,
+            warnings: reader.warnings.into_iter().map(Into::into).collect(),
         }
     }
 }

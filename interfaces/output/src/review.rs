@@ -4,7 +4,7 @@ use anneal_client::v1::ReviewState;
 use anneal_client::{StackName, v1};
 use serde_json::{Value, json};
 
-use super::{history, plan, plan_json, text};
+use super::{history, plan, plan_json, readers, text};
 
 pub const COLUMNS: &[&str] = &["id", "stack", "state", "changes", "planned by", "expires"];
 
@@ -90,6 +90,24 @@ pub fn details_json(details: v1::ReviewDetails) -> Value {
 /// Formats the submitted source files, the plan and the review's summary. The summary comes from
 /// the server and is printed last, so that the submitter's text cannot push it off the screen.
 pub fn render(details: &v1::ReviewDetails) -> String {
+    render_with(details, &readers(details))
+}
+
+/// Formats the stacks that read the outputs which the review's plan changes.
+pub fn readers(details: &v1::ReviewDetails) -> String {
+    let summary = details.plan.as_ref().and_then(|plan| plan.summary.as_ref());
+    let parts = details.review.as_ref().zip(summary);
+    parts.map_or_else(String::new, |(review, summary)| {
+        readers::render(&stack(review), summary)
+    })
+}
+
+/// Like [`render`], for a caller that prints the [`readers()`] elsewhere.
+pub fn render_without_readers(details: &v1::ReviewDetails) -> String {
+    render_with(details, "")
+}
+
+fn render_with(details: &v1::ReviewDetails, readers: &str) -> String {
     let review = details.review.clone().unwrap_or_default();
     let mut out = String::new();
     for source in &details.sources {
@@ -106,6 +124,7 @@ pub fn render(details: &v1::ReviewDetails) -> String {
         } else {
             out += &plan.text
         }
+        out += readers;
         out.push('\n');
         fields.extend(plan.settings.iter().map(|it| ("setting", it.clone())));
         fields.extend(

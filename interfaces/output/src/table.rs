@@ -6,6 +6,7 @@ use anneal_client::v1;
 use super::columns::{fit_to_terminal, listing};
 use super::difference;
 use super::monitoring;
+use super::readers::relative_name;
 use super::text::{self, value};
 use crate::address::{is_reserved, with_addresses};
 
@@ -40,6 +41,9 @@ pub fn stack_row(stack: &v1::Stack) -> Vec<String> {
     let parts = [
         Some(stack.reason.clone()).filter(|reason| !reason.is_empty()),
         changed.map(|changed| format!("out of date: {changed}")),
+        // A listing does not say whether the source is stored. If it is not, the command explains.
+        Some(next_step(stack, true)).filter(|step| !step.is_empty()),
+        review_problem(stack),
         failing_checks(stack),
     ];
     let reason = Vec::from_iter(parts.into_iter().flatten()).join("; ");
@@ -103,11 +107,7 @@ fn verified(stack: &v1::Stack) -> String {
 /// Describes the changes in other stacks since `stack` last read their outputs.
 fn changed_sources(stack: &v1::Stack) -> String {
     let describe = |source: &v1::ChangedSource| {
-        let name = if source.namespace == stack.namespace {
-            source.name.clone()
-        } else {
-            format!("{}/{}", source.namespace, source.name)
-        };
+        let name = relative_name(&stack.namespace, &source.namespace, &source.name);
         match (source.change.as_str(), &source.outputs[..]) {
             ("changed", []) => format!("stack {name} has new outputs"),
             ("changed", [output]) => format!("output {output} of stack {name} has changed"),
@@ -120,17 +120,25 @@ fn changed_sources(stack: &v1::Stack) -> String {
 
 /// Returns a hint on how to reapply a stack that uses outdated outputs of other stacks. The hint is
 /// empty if the stack is up to date.
-fn next_step(stack: &v1::Stack) -> String {
-    let name = match stack.namespace.as_str() {
-        "default" => stack.name.clone(),
-        namespace => format!("{} --namespace {namespace}", stack.name),
+fn next_step(stack: &v1::Stack, is_stored: bool) -> String {
+    let qualified = |word: &str| match stack.namespace.as_str() {
+        "default" => word.to_owned(),
+        namespace => format!("{word} --namespace {namespace}"),
     };
+    let name = qualified(&stack.name);
+    let has_lost_source = stack.out_of_date.iter().any(|it| it.change == "deleted");
     let command = match stack.language.is_empty() {
         _ if stack.out_of_date.is_empty() => return String::new(),
+        _ if !stack.open_review.is_empty() => {
+            let id = qualified(&stack.open_review);
+            return format!("a review is open: run `anneal review show {id}`");
+        }
+        // The stored source still has the references to a deleted stack.
+        _ if is_stored && !has_lost_source => format!("run `anneal apply --stored --stack {name}`"),
         true => format!("run `anneal apply FILE --stack {name}` with the stack's template"),
         false => format!("run `anneal apply --stack {name}` in the configuration's directory"),
     };
-    if stack.out_of_date.iter().any(|it| it.change == "deleted") {
+    if has_lost_source {
         format!(
             "recreate the deleted stack or remove the references to its outputs, then \
                          {command}"
@@ -138,6 +146,17 @@ fn next_step(stack: &v1::Stack) -> String {
     } else {
         command
     }
+}
+
+fn review_problem(stack: &v1::Stack) -> Option<String> {
+    let problem = with_addresses(&stack.review_problem);
+    (!problem.is_empty()).then(|| format!("cannot request a review: {problem}"))
+}
+
+/// Lists the stacks whose outputs `stack` has read.
+fn sources(stack: &v1::Stack) -> String {
+    let name = |it: &v1::SourceName| relative_name(&stack.namespace, &it.namespace, &it.name);
+    Vec::from_iter(stack.sources.iter().map(name)).join(", ")
 }
 
 /// Formats a stack as a table row, with its name qualified by the namespace.
@@ -149,6 +168,7 @@ pub fn qualified_stack_row(stack: &v1::Stack) -> Vec<String> {
 
 /// Formats the details of a stack.
 pub fn stack(stack: &v1::Stack, show_secrets: bool) -> String {
+    let is_stored = stack.operations.iter().any(|it| it == "apply_stored");
     let mut block = block(&[
         ("name", stack.name.clone()),
         ("namespace", stack.namespace.clone()),
@@ -158,7 +178,9 @@ pub fn stack(stack: &v1::Stack, show_secrets: bool) -> String {
         ("sync", sync(stack)),
         ("reason", with_addresses(&stack.reason).into()),
         ("out of date", changed_sources(stack)),
-        ("next step", next_step(stack)),
+        ("review", review_problem(stack).unwrap_or_default()),
+        ("next step", next_step(stack, is_stored)),
+        ("reads", sources(stack)),
         ("tags", stack.tags.join(", ")),
         ("revision", revision(stack)),
         ("resources", text::counts(&stack.counts.unwrap_or_default())),
@@ -221,6 +243,9 @@ fn options(options: Option<&v1::StackOptions>) -> String {
     }
     if options.allow_destructive_repair == Some(true) {
         settings.push("allow-destructive-repair".into());
+    }
+    if options.review_when_out_of_date() {
+        settings.push("when-out-of-date=review".into());
     }
     settings.join(" ")
 }

@@ -92,6 +92,21 @@ export const name = (text, kind = "name") =>
   el("bdi", { class: kind, dir: escapeInvisible(text) === text ? null : "ltr" }, text);
 
 /**
+ * Returns a stack's name, with its namespace if that is not the default one.
+ * @param {import("./types.js").StackName} stack
+ */
+export const stackLabel = (stack) => (stack.namespace === "default" ? stack.name : `${stack.namespace}/${stack.name}`);
+
+/**
+ * Renders the same text as `stackLabel`.
+ * @param {import("./types.js").StackName} stack
+ */
+export const stackName = (stack) => [
+  stack.namespace === "default" ? null : name(`${stack.namespace}/`, "namespace"),
+  name(stack.name),
+];
+
+/**
  * Renders the name of a resource, or its address if the stack was created from a Terraform configuration.
  * @param {string} text
  */

@@ -1,8 +1,9 @@
 // Draws a dependency graph whose boxes collapse. Items appear below their dependencies, and a box shows the
 // worst state of its contents. The caller's `Scheme` gives the states their meaning.
 
-import { el, render, svg } from "./dom.js";
+import { el, svg } from "./dom.js";
 import { name, number } from "./format.js";
+import { navigable, onResize } from "./graph_focus.js";
 import { fullName, labels, labelWidth } from "./graph_labels.js";
 import { ancestry, buildTree, essentialLinks, isBox } from "./graph_tree.js";
 import { HEADER, PADDING, layout } from "./layout.js";
@@ -31,8 +32,6 @@ const MAX_COUNTS = 2;
 const MAX_VISIBLE = 24;
 /** The same limit for boxes with notable contents. */
 const MAX_VISIBLE_NOTABLE = 40;
-/** @type {Record<string, [number, number]>} */
-const DIRECTIONS = { ArrowDown: [0, 1], ArrowUp: [0, -1], ArrowRight: [1, 0], ArrowLeft: [-1, 0] };
 
 /**
  * @param {Scheme} scheme
@@ -55,12 +54,11 @@ export function graph(scheme, signal) {
   const isOpen = (/** @type {Item} */ item) => isBox(item) && opened.get(item.key) === true;
   /** Index of the selected node, or -1. */
   let selected = -1;
-  /** Key of the only item in the tab order. */
-  let tabStop = "";
 
   const lines = svg("svg", { class: "lines", "aria-hidden": "true" });
   const boxes = el("ol", { class: "boxes", "aria-label": scheme.title });
   const element = el("div", { class: "graph" }, lines, boxes);
+  const show = navigable(boxes, lines);
 
   /** Opens the boxes with notable contents, worst first, and then each level of modules that fits. */
   function openBoxes() {
@@ -117,22 +115,7 @@ export function graph(scheme, signal) {
       }
     };
     add(tree.root, laid, 0, 0);
-    const stop = items.find((it) => it.getAttribute("data-key") === tabStop) ?? items[0];
-    stop?.firstElementChild?.setAttribute("tabindex", "0");
-    render(boxes, ...items);
-    render(lines, ...paths);
-    emphasize();
-  }
-
-  /** Emphasizes the edges of the item under the pointer, or else of the item with the keyboard's focus. */
-  function emphasize() {
-    const active = boxes.querySelector("li > :hover") ?? boxes.querySelector(":focus-visible");
-    const key = active?.parentElement?.getAttribute("data-key");
-    for (const line of [...lines.children]) {
-      const isNear = JSON.parse(line.getAttribute("data-ends") ?? "[]").includes(key);
-      // The last line is drawn on top.
-      if (line.classList.toggle("is-near", isNear)) lines.append(line);
-    }
+    show(items, paths);
   }
 
   /**
@@ -192,22 +175,7 @@ export function graph(scheme, signal) {
     return new Set(tree.edges.filter((it) => found.has(it.from) && (!isWaiting || isHolding(it))));
   }
 
-  boxes.addEventListener("keydown", (event) => {
-    const [direction, from] = [DIRECTIONS[event.key], document.activeElement];
-    if (!direction || !from || event.ctrlKey || event.metaKey || event.altKey) return;
-    event.preventDefault();
-    nearest(from, controls(), direction)?.focus();
-  });
-  boxes.addEventListener("focusin", ({ target }) => {
-    tabStop = /** @type {Element} */ (target).closest("li")?.getAttribute("data-key") ?? "";
-    for (const it of controls()) it.tabIndex = it === target ? 0 : -1;
-  });
-  for (const type of ["pointerover", "pointerleave", "focusin", "focusout"]) boxes.addEventListener(type, emphasize);
-  const controls = () => /** @type {HTMLElement[]} */ ([...boxes.querySelectorAll("a, button")]);
-  // Defer drawing: it sets the height, and a `ResizeObserver` callback must not resize its target.
-  const observer = new ResizeObserver(() => requestAnimationFrame(draw));
-  observer.observe(element);
-  signal.addEventListener("abort", () => observer.disconnect(), { once: true });
+  onResize(element, draw, signal);
 
   /**
    * Selects a node by its index, and opens the boxes around a newly selected node.
@@ -250,25 +218,4 @@ const arrow = () =>
 function announced(requires) {
   const more = requires.length > MAX_ANNOUNCED ? ` and ${requires.length - MAX_ANNOUNCED} more` : "";
   return requires.length > 0 && `; requires ${requires.slice(0, MAX_ANNOUNCED).map(fullName).join(", ")}${more}`;
-}
-
-/**
- * Returns the nearest control in the given direction.
- * @param {Element} from
- * @param {HTMLElement[]} all
- * @param {[number, number]} to
- */
-function nearest(from, all, [right, down]) {
-  const start = from.getBoundingClientRect();
-  let best = null;
-  let least = Infinity;
-  for (const other of all) {
-    const rect = other.getBoundingClientRect();
-    const [x, y] = [rect.left - start.left, rect.top - start.top];
-    const ahead = x * right + y * down;
-    const aside = Math.abs(x * down) + Math.abs(y * right);
-    const distance = ahead + 2 * aside;
-    if (other !== from && ahead > 4 && distance < least) [best, least] = [other, distance];
-  }
-  return best;
 }

@@ -68,20 +68,26 @@ export const fullName = ({ name, type, folded }) =>
   withAddresses(folded ? `${shortType(type)}${name ? ` in ${name}` : ""}` : name);
 
 /**
+ * Returns the width of a text in pixels.
+ * @param {string} font the weight and size
+ * @param {string} text
+ */
+export function textWidth(font, text) {
+  ruler.font = `${font} system-ui, sans-serif`;
+  // An even width keeps the edges between centred items straight.
+  return 2 * Math.ceil(ruler.measureText(text).width / 2);
+}
+
+/**
  * Returns the width in pixels at which no label is cut. The fonts must match the style sheet.
  * @param {Item} item
  * @param {boolean} isOpen
  * @param {string[]} counts such as "12 failed"
  */
 export function labelWidth(item, isOpen, counts) {
-  const measure = (/** @type {string} */ font, /** @type {string} */ text) => {
-    ruler.font = `${font} system-ui, sans-serif`;
-    // An even width keeps the edges between centred items straight.
-    return 2 * Math.ceil(ruler.measureText(text).width / 2);
-  };
   const { title, detail } = labels(item, counts.length > 0);
-  const [first, second] = [measure("600 13px", title), measure("11.5px", detail)];
-  const extra = counts.length > 0 ? measure("600 11.5px", `${counts.join("  ")}  `) : item.folded ? BAR_WIDTH : 0;
+  const [first, second] = [textWidth("600 13px", title), textWidth("11.5px", detail)];
+  const extra = counts.length > 0 ? textWidth("600 11.5px", `${counts.join("  ")}  `) : item.folded ? BAR_WIDTH : 0;
   if (isOpen) return NODE_PADDING + ARROW_WIDTH + PADDING + first + extra;
   return NODE_PADDING + (isBox(item) ? ARROW_WIDTH : 0) + Math.max(first, second + extra);
 }

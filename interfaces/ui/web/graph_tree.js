@@ -46,7 +46,7 @@ function enclosingBoxes({ name, folded }) {
  * @param {Partial<Item>} fields
  * @returns {Item}
  */
-function item(key, fields) {
+export function item(key, fields) {
   const empty = { name: "", type: "", folded: false, total: 0, states: {}, place: ORIGIN };
   return { key, ...empty, children: [], links: [], parent: null, ...fields };
 }
@@ -166,7 +166,8 @@ export function groupBy(values, keyOf) {
   const groups = new Map();
   for (const value of values) {
     const key = keyOf(value);
-    groups.set(key, [...(groups.get(key) ?? []), value]);
+    if (!groups.has(key)) groups.set(key, []);
+    groups.get(key).push(value);
   }
   return [...groups.values()];
 }

@@ -1,4 +1,4 @@
-// Fits the contents of a box into the available width. The member computes their layers and their order.
+// Fits the contents of a box into the available width. Their layers and their order are given.
 // Layers that are too wide wrap onto more rows, so text is never scaled.
 
 import { groupBy } from "./graph_tree.js";
@@ -14,7 +14,12 @@ import { groupBy } from "./graph_tree.js";
  * @property {Cell[]} cells in the order of the box's children
  * @property {(edge: Edge) => string} route returns SVG path data
  */
-/** @typedef {{isOpen: (item: Item) => boolean, labelWidth: (item: Item) => number}} Measures */
+/**
+ * @typedef {object} Measures
+ * @property {(item: Item) => boolean} isOpen
+ * @property {(item: Item) => number} labelWidth
+ * @property {(item: Item) => number} [nodeHeight]
+ */
 
 const [MIN_NODE_WIDTH, MAX_NODE_WIDTH, NODE_HEIGHT] = [120, 300, 46];
 /** Open boxes are stacked if they would be narrower than this side by side. */
@@ -40,8 +45,9 @@ const WRAPPED_ROW_GAP = 44;
  */
 export function layout(box, available, measures) {
   const parts = connectedComponents(box.children.length, box.links);
+  const heightOf = measures.nodeHeight ?? (() => NODE_HEIGHT);
   /** @type {Cell[]} */
-  const cells = box.children.map((item) => ({ item, inner: null, left: 0, top: 0, width: 0, height: NODE_HEIGHT }));
+  const cells = box.children.map((item) => ({ item, inner: null, left: 0, top: 0, width: 0, height: heightOf(item) }));
   const graphs = parts.filter((it) => it.length > 1).map((part) => part.map((at) => cells[at]));
   const isolated = parts.filter((it) => it.length === 1).map(([at]) => cells[at]);
   resize([isolated], available, measures);
@@ -128,7 +134,7 @@ const rowWidth = (/** @type {Cell[]} */ row) => row.reduce((sum, it) => sum + it
 const rowBottom = (/** @type {Cell[]} */ row) => Math.max(...row.map((it) => it.top + it.height));
 
 /**
- * Places a connected component. The member's horizontal positions are scaled to the widest row.
+ * Places a connected component. The given horizontal positions are scaled to the widest row.
  * @param {Cell[][]} layers
  * @param {number} available
  * @param {Set<Cell>} required the cells that have dependents

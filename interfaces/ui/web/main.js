@@ -5,6 +5,7 @@ import { changePage } from "./change.js";
 import { clusterPage } from "./cluster.js";
 import { closeDialog } from "./dialog.js";
 import { el, render } from "./dom.js";
+import { linksPage } from "./links_page.js";
 import { poll } from "./live.js";
 import { notice, errorView } from "./notice.js";
 import { fetchReviews, onReviews, openReviews } from "./open_reviews.js";
@@ -41,6 +42,8 @@ function open(route, signal) {
   switch (route.page) {
     case "stacks":
       return stacksPage(signal);
+    case "links":
+      return linksPage(signal);
     case "cluster":
       return clusterPage(signal);
     case "reviews":
@@ -58,9 +61,8 @@ function show() {
   closeDialog();
   const route = parseRoute(location.pathname);
   for (const link of document.querySelectorAll("header nav a")) {
-    const isCurrent =
-      link.getAttribute("data-page") ===
-      (route.page === "stack" || route.page === "new" ? "stacks" : route.page);
+    const section = ["stack", "new", "links"].includes(route.page) ? "stacks" : route.page;
+    const isCurrent = link.getAttribute("data-page") === section;
     if (isCurrent) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
   }

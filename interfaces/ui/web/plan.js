@@ -3,6 +3,7 @@
 import { changes, destruction } from "./changes.js";
 import { el } from "./dom.js";
 import { count, name, number, time, resourceName } from "./format.js";
+import { planReaders } from "./links.js";
 
 /** @typedef {import("./planning.js").Plan} Plan */
 /** @typedef {import("./types.js").PreviewSummary} PreviewSummary */
@@ -21,6 +22,7 @@ export function renderPlan(plan, refresh) {
     el("p", { class: "totals" }, totals(summary)),
     statefulWarning(plan),
     unknownGroups(summary.unknown_groups),
+    planReaders(summary),
     hasObjects ? observationAge(summary, refresh) : null,
     changes(items, total),
   ];
@@ -39,6 +41,7 @@ export function renderStoredPlan(summary, items, graph = null) {
     unknownGroups(summary.unknown_groups),
     summary.deferred.length > 0 &&
       el("p", { class: "callout" }, `These blocks need a second plan: ${summary.deferred.join(", ")}`),
+    planReaders(summary),
     graph,
     changes(items),
   ];

@@ -2,7 +2,7 @@
 
 /** @typedef {"graph"|"resources"|"events"|"outputs"|"source"|"revisions"|"change"} View */
 /**
- * @typedef {{page: "stacks"} | {page: "cluster"} | {page: "new"} | {page: "none"}
+ * @typedef {{page: "stacks"} | {page: "links"} | {page: "cluster"} | {page: "new"} | {page: "none"}
  *   | {page: "reviews", namespace: string, id: string}
  *   | {page: "stack", namespace: string, name: string, view: View, resource: string}} Route
  */
@@ -23,7 +23,7 @@ export function parseRoute(path) {
     return { page: "none" };
   }
   const [page = "stacks", namespace, name, view = "graph", resource = ""] = parts;
-  if (page === "cluster" || page === "new") return { page };
+  if (page === "links" || page === "cluster" || page === "new") return { page };
   if (page === "reviews") return { page, namespace: namespace ?? "", id: name ?? "" };
   if (page !== "stacks") return { page: "none" };
   if (!namespace) return { page };
@@ -47,6 +47,9 @@ export function toStack({ namespace, name }, view = "") {
  * @param {string} resource
  */
 export const toResource = (stack, resource) => toStack(stack, `resource/${encodeURIComponent(resource)}`);
+
+/** @param {{namespace: string, name: string}} stack the stack whose sources and readers to show */
+export const toLinks = ({ namespace, name }) => `${ROOT}links?${new URLSearchParams({ q: `${namespace}/${name}` })}`;
 
 /** @param {{namespace: string, id: string}} review */
 export const toReview = ({ namespace, id }) =>

@@ -7,9 +7,10 @@ import { changeView } from "./change.js";
 import { el, render } from "./dom.js";
 import { isOutOfSync, stackBar, statusBadge, syncBadges, syncLine } from "./drift.js";
 import { eventsView } from "./events_view.js";
-import { byAuthor, count, pastTense, name, displayLabel, time } from "./format.js";
+import { byAuthor, count, pastTense, name, displayLabel, stackName, time } from "./format.js";
 import { graphView } from "./graph_tab.js";
 import { heldBadge, heldPanel } from "./held.js";
+import { sourceLines } from "./links.js";
 import { retry } from "./live.js";
 import { notice, errorView } from "./notice.js";
 import { onReviews, openReviews } from "./open_reviews.js";
@@ -82,6 +83,7 @@ export function stackPage(first, signal) {
   const tabs = el("nav", { class: "tabs", "aria-label": `Views of ${ref.name}` });
   const body = el("div", { class: "body" });
   const held = heldPanel(ref, () => stack, signal);
+  const sources = sourceLines(() => stack, draw, signal);
   const reviews = el("section", { class: "panel waiting", "aria-label": "Open reviews" });
   const element = el("div", { class: "page" }, head, liveRegion, held, reviews, tabs, body);
 
@@ -119,12 +121,7 @@ export function stackPage(first, signal) {
       ...VIEWS.filter(([key]) => key !== "source" || shown.language).map(([key, text]) => link(key, text)),
       mayRequest(stack, "apply_template") && stack?.status !== "deleted" ? link("change", "Edit") : null,
     );
-    const title = el(
-      "h1",
-      { tabindex: "-1" },
-      ref.namespace === "default" ? null : name(`${ref.namespace}/`, "namespace"),
-      name(ref.name),
-    );
+    const title = el("h1", { tabindex: "-1" }, ...stackName(ref));
     if (!stack) return render(head, el("div", { class: "title" }, title));
     announce(stack);
     if (stack.status === "deleted")
@@ -149,7 +146,7 @@ export function stackPage(first, signal) {
       el("div", { class: "progress" }, stackBar(stack), el("span", {}, describeCounts(stack.counts))),
       el("p", { class: "hint" }, ...lastChange(stack, newest)),
       syncLine(stack),
-      stack.out_of_date.length > 0 ? el("p", { class: "hint" }, ...changedSources(stack)) : null,
+      ...sources.render(stack),
     );
   }
 
@@ -269,6 +266,7 @@ export function stackPage(first, signal) {
     const details = await call("Stacks/Show", ref, signal);
     shown = { language: details.language, operations: details.operations, description: details.description };
     stack = { ...(stack ?? details), ...shown };
+    sources.set(details);
     draw();
     if (route.view === "change" && !shown.operations.includes("apply_template")) open();
     else view?.content.changed?.(stack);
@@ -323,24 +321,4 @@ function lastChange(stack, newest) {
     time(newest.time_ms),
     ...(newest.by ? [" by ", name(newest.by, "by")] : []),
   ];
-}
-
-/**
- * Lists the upstream stacks that changed since this stack read their outputs, and explains how to update this
- * stack.
- * @param {Stack} stack
- */
-function changedSources(stack) {
-  const changes = stack.out_of_date.flatMap((source) => [
-    "Stack ",
-    el("a", { href: toStack(source) }, name(source.name)),
-    source.change !== "changed"
-      ? ` was ${source.change}. `
-      : source.outputs.length > 0
-        ? ` has new values for ${source.outputs.join(", ")}. `
-        : " has new outputs. ",
-  ]);
-  const namespace = stack.namespace === "default" ? "" : ` --namespace ${stack.namespace}`;
-  const command = `anneal apply ${stack.language ? "" : "FILE "}--stack ${stack.name}${namespace}`;
-  return [...changes, "To read the outputs again, run ", el("code", {}, command), "."];
 }

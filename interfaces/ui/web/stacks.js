@@ -1,11 +1,10 @@
 // The stack list, with each stack's status, sync status, progress and latest change. By default, stacks that
 // need attention come first.
 
-import { call } from "./api.js";
 import { authors } from "./authors.js";
 import { el, render } from "./dom.js";
 import { stackBar, statusBadge, syncBadges } from "./drift.js";
-import { byAuthor, count, pastTense, name, number, prose, time } from "./format.js";
+import { byAuthor, count, pastTense, number, prose, stackName, time } from "./format.js";
 import { heldBadge } from "./held.js";
 import { poll } from "./live.js";
 import { errorView } from "./notice.js";
@@ -13,19 +12,11 @@ import { onReviews, openReviews, reviewBadge } from "./open_reviews.js";
 import { badge } from "./phases.js";
 import { setQuery, toStack } from "./route.js";
 import { rows } from "./rows.js";
+import { searchBox } from "./search.js";
 import { hasRole, ownNamespaces } from "./session.js";
+import { allStacks, POLL_INTERVAL_MS } from "./stack_poll.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
-
-const PAGE_SIZE = 1000;
-/** The first page is small, so that rows appear quickly. */
-const FIRST_PAGE_SIZE = 100;
-const POLL_INTERVAL_MS = 2000;
-/**
- * Interval between full reloads if the stacks exceed one page. In between, only the newest and the visible
- * stacks are refreshed.
- */
-const FULL_RELOAD_MS = 30_000;
 
 /** Stack statuses, most urgent first. */
 const STATUSES = ["failed", "deleting", "converging", "paused", "converged"];
@@ -43,30 +34,18 @@ export function stacksPage(signal) {
     namespace: query.get("namespace") ?? "",
     order: query.get("order") ?? "",
   };
-  /** @type {Map<number, Stack>} */
-  const stacks = new Map();
+  const { stacks, refresh: refreshStacks, isFullyLoaded } = allStacks(signal, draw);
   const changes = authors(signal);
   let changedMs = 0;
   /** @type {number[]} */
   let order = [];
-  let isFullyLoaded = false;
-  let fullyLoadedAt = 0;
 
   const narrow = matchMedia("(max-width: 700px)");
   const list = rows(
     { label: "Stacks", key: (stack) => String(stack.id), row, height: () => (narrow.matches ? 104 : 60) },
     signal,
   );
-  /** @type {HTMLInputElement} */
-  const search = el("input", {
-    type: "search",
-    "aria-label": "Search by name, tag or reason",
-    placeholder: "Search",
-    autocomplete: "off",
-    spellcheck: "false",
-    input: () => setFilters({ q: search.value }),
-  });
-  search.value = filters.q;
+  const search = searchBox("Search by name, tag or reason", filters.q, (q) => setFilters({ q }), signal);
   /** @type {HTMLSelectElement} */
   const namespaces = el("select", {
     "aria-label": "Namespace",
@@ -84,6 +63,7 @@ export function stacksPage(signal) {
   orders.value = filters.order || "status";
   const statuses = el("div", { class: "choices", role: "group", "aria-label": "Status" });
   const state = el("div", { class: "state", role: "status" });
+  const links = el("a", { class: "button", href: "/ui/links", hidden: true }, "Linked stacks");
   const canCreate = hasRole("operator") || (ownNamespaces() ?? []).some((it) => hasRole("operator", it));
 
   const element = el(
@@ -93,22 +73,12 @@ export function stacksPage(signal) {
       "div",
       { class: "head" },
       el("h1", { tabindex: "-1" }, "Stacks"),
+      links,
       canCreate ? el("a", { class: "button main", href: "/ui/new" }, "New stack") : null,
     ),
     el("div", { class: "tools" }, search, namespaces, orders, statuses),
     state,
     list.element,
-  );
-
-  addEventListener(
-    "keydown",
-    (event) => {
-      const isTyping = event.target instanceof Element && event.target.matches("input, textarea, select");
-      if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey) return;
-      event.preventDefault();
-      search.focus();
-    },
-    { signal },
   );
 
   /** @param {Partial<typeof filters>} updates */
@@ -141,12 +111,7 @@ export function stacksPage(signal) {
       el(
         "span",
         { class: "row-title" },
-        el(
-          "a",
-          { href: toStack(stack) },
-          stack.namespace === "default" ? null : name(`${stack.namespace}/`, "namespace"),
-          name(stack.name),
-        ),
+        el("a", { href: toStack(stack) }, ...stackName(stack)),
         tags.length > 0 ? el("span", { class: "tags" }, ...tags.map((tag) => el("bdi", {}, tag))) : null,
       ),
       el(
@@ -179,6 +144,7 @@ export function stacksPage(signal) {
 
   function draw() {
     const all = [...stacks.values()];
+    links.hidden = !all.some((stack) => stack.sources.length > 0);
     const q = filters.q.trim().toLowerCase();
     const matchesFilters = (/** @type {Stack} */ stack) =>
       (!filters.namespace || stack.namespace === filters.namespace) &&
@@ -230,7 +196,7 @@ export function stacksPage(signal) {
    * @param {number} chosen
    */
   function listStatus(all, chosen) {
-    if (!isFullyLoaded)
+    if (!isFullyLoaded())
       return el("p", { class: "hint" }, all ? `${count(all, "stack")} loaded so far` : "Loading");
     if (chosen > 0) return el("p", { class: "visually-hidden" }, count(chosen, "stack"));
     if (all > 0)
@@ -254,41 +220,8 @@ export function stacksPage(signal) {
     setFilters({ q: "", status: "", namespace: "" });
   }
 
-  async function all() {
-    const existingIds = new Set();
-    let page_token = "";
-    do {
-      const page = await call(
-        "Stacks/List",
-        { all_namespaces: true, page_token, page_size: stacks.size > 0 ? PAGE_SIZE : FIRST_PAGE_SIZE },
-        signal,
-      );
-      for (const stack of page.stacks) {
-        existingIds.add(stack.id);
-        stacks.set(stack.id, stack);
-      }
-      page_token = page.next_page_token;
-      if (page_token && !isFullyLoaded) draw();
-    } while (page_token);
-    for (const id of stacks.keys()) if (!existingIds.has(id)) stacks.delete(id);
-    isFullyLoaded = true;
-    fullyLoadedAt = Date.now();
-  }
-
   async function refresh() {
-    if (stacks.size <= PAGE_SIZE || Date.now() - fullyLoadedAt > FULL_RELOAD_MS) await all();
-    else {
-      const visible = list.visible();
-      const names = [...new Set(visible.map((stack) => stack.name))];
-      const page = await call("Stacks/List", { all_namespaces: true, names }, signal);
-      const newest = await call(
-        "Stacks/List",
-        { all_namespaces: true, newest_first: true, page_size: FIRST_PAGE_SIZE },
-        signal,
-      );
-      if (!page.next_page_token) for (const stack of visible) stacks.delete(stack.id);
-      for (const stack of [...page.stacks, ...newest.stacks]) stacks.set(stack.id, stack);
-    }
+    await refreshStacks(list.visible());
     draw();
     const newest = [...stacks.values()].reduce((ms, stack) => Math.max(ms, stack.action_ms), 0);
     if (newest > changedMs && (await changes.refresh(stacks.size))) draw();

@@ -8,7 +8,9 @@
 /** @typedef {{messages: CodedMessage[], is_about_stack: boolean, resource: string, replaced_instance: number}} Reason */
 /** @typedef {{name: string, json: string, description: string, sensitive: boolean, hidden: boolean, error: string}} Output */
 /** @typedef {{name: string, json: string, hidden: boolean, given: boolean}} ParameterValue */
-/** @typedef {{on_failure: string, timeout_ms: number, drift: string, observe_interval_ms: number, parallelism: number, protect: boolean, allow_destructive_repair: boolean}} Options */
+/** @typedef {{on_failure: string, timeout_ms: number, drift: string, observe_interval_ms: number, parallelism: number, protect: boolean, allow_destructive_repair: boolean, review_when_out_of_date?: boolean}} Options */
+/** @typedef {{namespace: string, name: string}} StackName */
+/** @typedef {StackName & {change: string, outputs: string[]}} ChangedSource */
 /**
  * @typedef {object} Stack
  * @property {Options} options
@@ -33,7 +35,10 @@
  * @property {boolean} lacks_check_credentials
  * @property {number} verified_ms
  * @property {number} held
- * @property {{namespace: string, name: string, change: string, outputs: string[]}[]} out_of_date
+ * @property {ChangedSource[]} out_of_date
+ * @property {StackName[]} sources not set by `Events/Watch`, like the next two
+ * @property {string} open_review
+ * @property {string} review_problem
  * @property {string} action
  * @property {string} action_status
  * @property {number} action_ms
@@ -87,7 +92,7 @@
 /** @typedef {{changes: string, resources: PreviewResource[], omitted: number}} RecordedPlan */
 /** @typedef {{property: string, before: string, after: string, unknown: boolean, hidden: boolean, unknown_paths?: string[], hidden_change_paths?: string[], forces_replacement?: boolean}} PropertyChange */
 /** @typedef {{name: string, type: string, action: string, properties: string[], because: string, depends_on_unknown: boolean, changes: PropertyChange[], may_be_replaced: boolean, may_be_deleted: boolean, stateful: boolean, drifted: boolean, delete_replaced: number}} PreviewResource */
-/** @typedef {{plan_id: string, base_revision: number, create: number, update: number, replace: number, delete: number, take_back: number, import: number, unchanged: number, warnings: Problem[], may_replace: number, may_delete: number, drifted: number, refreshed: boolean, observed_ms: number, unknown_groups: string[], has_changes: boolean, changes: string, deferred: string[]}} PreviewSummary */
+/** @typedef {{plan_id: string, base_revision: number, create: number, update: number, replace: number, delete: number, take_back: number, import: number, unchanged: number, warnings: Problem[], may_replace: number, may_delete: number, drifted: number, refreshed: boolean, observed_ms: number, unknown_groups: string[], has_changes: boolean, changes: string, deferred: string[], readers: (StackName & {sources: ChangedSource[]})[], hidden_readers: number}} PreviewSummary */
 /** @typedef {{id: string, namespace: string, stack: string, state: string, planned_by: string, approved_by: string, rejected_by: string, comment: string, created_ms: number, expires_ms: number, destructive: boolean, deletes_stack: boolean, changes: string, message: string, commit: string, branch: string}} Review */
 /** @typedef {{resource: string, type: string, instance: number, physical_id: string, action: string, reason: CodedMessage | null}} HeldAction */
 /** @typedef {{path: string, desired: string, found: string}} Difference */

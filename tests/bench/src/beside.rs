@@ -1,6 +1,7 @@
 //! Compares Anneal with Terraform or OpenTofu, if installed, on identical graphs of
 //! `terraform_data` resources.
 
+pub mod downstream;
 pub mod modules;
 
 use std::{

@@ -64,6 +64,8 @@ enum Command {
     Beside(beside::Flags),
     /// Compare CPU time with OpenTofu's on modules with outputs, with a member and with local state
     BesideModules(beside::modules::Flags),
+    /// Compare a downstream plan among few and many stacks, and with Terragrunt
+    Downstream(beside::downstream::Flags),
     /// Compare with direct API calls on an OpenStack cloud
     Openstack(openstack::Flags),
 }
@@ -88,6 +90,7 @@ fn run(cli: Cli) -> Result<(), String> {
         Command::Calls(flags) => calls::run(&flags),
         Command::Drift(flags) => calls::drift::run(&flags),
         Command::Beside(flags) => beside::run(&flags),
+        Command::Downstream(flags) => beside::downstream::run(&flags),
         Command::BesideModules(flags) => beside::modules::run(&flags),
         Command::Openstack(flags) => openstack::run(&flags),
     }

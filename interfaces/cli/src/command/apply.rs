@@ -20,6 +20,7 @@ use crate::locate;
 use crate::plan::args::{ChangeArgs, Selection};
 use crate::plan::file;
 use crate::plan::open::{nothing_to_move, open_deletion};
+use crate::plan::stored::Source;
 use crate::select::target::{self, Target};
 use crate::select::{mistakes, paths};
 
@@ -39,7 +40,7 @@ const MISSING_PLAN_HINT: &str = "to save a plan, run: anneal plan --out FILE\n  
 pub(crate) struct Apply {
     /// Template file (`-` for standard input), directory of .tf files, name of a stack, or file
     /// written by `anneal plan --out` [default: anneal.yaml, or else the .tf files in this directory]
-    #[arg(value_name = "FILE|DIR|STACK")]
+    #[arg(value_name = "FILE|DIR|STACK", conflicts_with = "stored")]
     source: Option<String>,
 
     #[command(flatten)]
@@ -59,7 +60,13 @@ impl Apply {
         }
         let (change, flags) = (&self.change, &self.configuration);
         let source = self.source.as_deref();
-        let target = change.selection.target(ctx, source, change.destroy).await?;
+        let target = match change.source(ctx, source, flags).await? {
+            Source::Target(target) => target,
+            Source::Stored(request) => {
+                let applied = directory::apply_stored(ctx, *request, flags, &self.execution);
+                return Box::pin(applied).await;
+            }
+        };
         if let Target::Directory(path) = &target {
             return directory::apply(ctx, path, change, flags, &self.execution).await;
         }
@@ -252,6 +259,7 @@ impl Destroy {
         if let Target::Directory(path) = target {
             let change = ChangeArgs {
                 selection: self.selection,
+                stored: false,
                 destroy: true,
                 replace: Vec::new(),
                 refresh: self.refresh,

@@ -26,7 +26,7 @@ use crate::output::{self, Out, review};
 use crate::plan::directory::diagnostics::rejection;
 use crate::plan::directory::guard::refuse_duplicates;
 use crate::plan::directory::reviewed::{check_request, check_review};
-use crate::plan::file;
+use crate::plan::{file, readers};
 use crate::plan_status::{self, VERIFYING};
 
 /// The size of the largest review that a member accepts, in bytes. A larger request would fail with
@@ -397,8 +397,7 @@ fn print(ctx: &CliContext, details: v1::ReviewDetails) -> Outcome {
             out.text(&output::markdown::review(&details))?;
         }
         OutputFormat::Table => {
-            let text = review::render(&details);
-            out.text(&anneal_tf_compatible_cli::text::plan(ctx.compatible, &text))?;
+            readers::print_review(ctx, &mut out, &details)?;
             let step = details.review.as_ref().and_then(review::next_step);
             step.map_or(Ok(()), |step| out.line(&step))?;
         }

@@ -50,6 +50,15 @@ pub(crate) enum Drift {
     Report,
 }
 
+/// Policy for a stack that has read outputs which have changed since.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum WhenOutOfDate {
+    /// Plan the stack, and request a review of that plan.
+    Review,
+    /// Only report the stack as out of date.
+    Report,
+}
+
 /// Stack options, which persist until a later submission changes them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 #[command(next_help_heading = "Stack options (persist until changed)")]
@@ -68,6 +77,11 @@ pub(crate) struct StackOptions {
     /// for a Terraform configuration]
     #[arg(long, value_name = "POLICY", value_enum, hide_possible_values = true)]
     pub(crate) drift: Option<Drift>,
+
+    /// Policy when the outputs that the stack reads from other stacks change: review (request a
+    /// review of a new plan) or report [default: report]
+    #[arg(long, value_name = "POLICY", value_enum, hide_possible_values = true)]
+    pub(crate) when_out_of_date: Option<WhenOutOfDate>,
 
     /// Interval between background drift checks, or 0 to disable them [default: 5m]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
@@ -203,6 +217,8 @@ impl From<StackOptions> for v1::StackOptions {
             drift: drift.into(),
             observe_interval_ms: options.observe_interval.map(millis),
             parallelism: options.parallelism,
+            review_when_out_of_date: (options.when_out_of_date)
+                .map(|it| it == WhenOutOfDate::Review),
             protect: options.protect,
             allow_destructive_repair: options.allow_destructive_repair,
         }

@@ -42,6 +42,17 @@ pub(crate) struct ChangeArgs {
     #[command(flatten)]
     pub(crate) selection: Selection,
 
+    /// Use the source and the variables of the last apply of the stack that --stack names, instead
+    /// of local files and TF_VAR_*
+    #[arg(
+        long,
+        requires = "stack",
+        conflicts_with_all = [
+            "file", "environments", "import_state", "start_empty", "publish_state", "move_identity"
+        ]
+    )]
+    pub(crate) stored: bool,
+
     /// Plan to delete the stack and its resources
     #[arg(long)]
     pub(crate) destroy: bool,

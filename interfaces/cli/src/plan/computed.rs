@@ -2,7 +2,7 @@
 
 use anneal_client::{StackName, v1};
 
-use crate::output::plan;
+use crate::output::{plan, readers};
 
 /// A plan, as returned by the cluster.
 #[derive(Debug)]
@@ -21,6 +21,10 @@ impl ComputedPlan {
     }
 
     pub(crate) fn render(&self) -> String {
+        self.render_without_readers() + &readers::render(&self.stack, &self.summary)
+    }
+
+    pub(super) fn render_without_readers(&self) -> String {
         let origin = self.name_origin.as_deref();
         plan::render(&self.stack, origin, &self.summary, &self.resources)
     }

@@ -20,6 +20,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::computed::ComputedPlan;
+use super::directory::change::has_setting;
 use super::request::PlanRequest;
 use crate::exit::{Failure, Outcome};
 use crate::place;
@@ -232,6 +233,7 @@ impl SavedPlan {
                 refresh: options.refresh,
                 replace: options.replace.clone(),
                 template_link: options.template_link.clone(),
+                stored_source: options.stored_source,
                 ..Default::default()
             },
             adopted: if options.submit.adopt {
@@ -271,6 +273,7 @@ impl SavedPlan {
         options.refresh = header.refresh;
         options.replace = header.replace;
         options.template_link = header.template_link;
+        options.stored_source = header.stored_source;
         Some(PlanRequest::new(submission, options))
     }
 
@@ -282,6 +285,14 @@ impl SavedPlan {
         let mut header = request.header.clone();
         // Applying renders nothing, and a request for the JSON form would force a full plan.
         (header.configuration.iter_mut()).for_each(|settings| settings.extra_documents.clear());
+        header.downstream = None;
+        // A plan in Terraform's JSON format contains secrets, and `anneal apply FILE` would print
+        // them. Save a one-line summary as the plan's text instead.
+        let text = if has_setting(request, |it| it.terraform_json) {
+            format!("Plan: {}.\n", plan.summary.changes).into()
+        } else {
+            plan.document.clone()
+        };
         Self {
             cluster_id,
             header,
@@ -290,7 +301,7 @@ impl SavedPlan {
             files: request.files.iter().map(Into::into).collect(),
             terraform_state: request.terraform_state.as_ref().map(Into::into),
             summary: Some(plan.summary.clone()),
-            text: plan.document.clone(),
+            text,
             record: plan.record.clone(),
             saved_ms: (UNIX_EPOCH.elapsed().ok())
                 .and_then(|time| (time.as_millis() + 1).try_into().ok())

@@ -10,8 +10,10 @@ pub(crate) mod file;
 mod local_state;
 pub(crate) mod open;
 pub(crate) mod protection;
+pub(crate) mod readers;
 pub(crate) mod request;
 pub(crate) mod show;
+pub(crate) mod stored;
 
 use crate::client_error::failure;
 use crate::context::Session;

@@ -138,6 +138,7 @@ impl ChangeArgs {
         let inputs = &self.selection.inputs;
         let mut request = PlanRequest::of_target(ctx, target, inputs, options, self.options)?;
         request.options.replace = self.replace;
+        request.options.stored_source = self.stored;
         Ok(request)
     }
 }

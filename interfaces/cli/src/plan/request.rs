@@ -203,11 +203,12 @@ impl PlanRequest {
             }
             OutputFormat::Table => {
                 self.warn(&plan.summary.warnings);
-                let mut text = plan.render();
-                if ctx.output_choice() == crate::cli::OutputChoice::Markdown {
-                    text =
-                        output::markdown::plan(&plan.stack, &plan.summary, &plan.resources, &text);
-                }
+                let text = if ctx.output_choice() == crate::cli::OutputChoice::Markdown {
+                    let text = plan.render_without_readers();
+                    output::markdown::plan(&plan.stack, &plan.summary, &plan.resources, &text)
+                } else {
+                    plan.render()
+                };
                 out.text(&text)?;
             }
         }

@@ -6,11 +6,11 @@ use std::path::Path;
 use anneal_client::v1;
 
 use super::directory::print::write_text;
-use super::file;
+use super::{file, readers};
 use crate::client_error::failure;
 use crate::context::{CliContext, Session};
 use crate::exit::{Failure, Outcome};
-use crate::output::{Out, review};
+use crate::output::{self, Out, review};
 
 const JSON_HINT: &str = "create a new plan; the members must run this release, and the plan must \
                          contain no infinite number";
@@ -36,6 +36,12 @@ pub(crate) fn saved(ctx: &CliContext, path: &Path, is_json: bool, has_color: boo
         let message = format!("{name} does not contain the plan in JSON format");
         return Err(Failure::with_hint(message, JSON_HINT));
     }
+    // Only the compatible command line shows a saved plan.
+    let (request, plan) = saved.configuration();
+    readers::note(
+        &mut out,
+        &output::readers::render(&request.stack(), &plan.summary),
+    )?;
     out.finish()
 }
 
@@ -59,8 +65,7 @@ pub(crate) async fn review(
             "review {id} is closed, so its plan is no longer stored"
         )));
     } else if !is_json {
-        let text = review::render(&details);
-        out.text(&anneal_tf_compatible_cli::text::plan(ctx.compatible, &text))?;
+        readers::print_review(ctx, &mut out, &details)?;
     } else if details.terraform_json.is_empty() {
         let message = format!(
             "review {id} has no plan in Terraform's JSON format, which is stored only for a \
@@ -69,6 +74,7 @@ pub(crate) async fn review(
         return Err(Failure::with_hint(message, JSON_HINT));
     } else {
         out.bytes(&details.terraform_json)?;
+        readers::note(&mut out, &review::readers(&details))?;
     }
     out.finish()
 }

@@ -6,6 +6,7 @@ mod delegation;
 mod drift_monitor;
 mod progress;
 mod stored_files;
+mod stored_source;
 
 use std::{
     collections::VecDeque,
@@ -31,8 +32,8 @@ use tokio::{task::spawn_blocking, time::timeout};
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming, transport::Channel};
 
-pub(super) use self::stored_files::find_stored_files;
 use self::{delegation::Delegation, progress::Reports, stored_files::read_omitted_files};
+pub(super) use self::{stored_files::find_stored_files, stored_source::stored_source_operation};
 use super::{
     Api,
     access::{grant_to_proto, planner_needs_upgrade},
@@ -40,7 +41,10 @@ use super::{
     reads::begin_read,
     stack_gate::Restart,
 };
-use crate::{access::permit::Permit, status::to_status};
+use crate::{
+    access::permit::{Permit, permission_denied},
+    status::to_status,
+};
 
 /// The response stream of a preview.
 type PreviewItems = Pin<Box<dyn Stream<Item = Result<v1::PreviewItem, Status>> + Send>>;
@@ -96,6 +100,10 @@ impl Api {
         destruction_refusal: Option<String>,
     ) -> Result<SubmitOutcome, Status> {
         let header = &received.header;
+        if !header.planned_sources.is_empty() {
+            let message = "a plan with `planned_sources` cannot be applied";
+            return Err(to_status(SubmitError::Argument(message.to_owned())));
+        }
         self.require_lasting_credentials(header)?;
         // A patch names only what it changes, and so does not confirm an earlier removal.
         if header.verb() == v1::Verb::Patch && header.plan_id.is_none() {
@@ -174,7 +182,8 @@ impl Api {
         Ok(Box::pin(tokio_stream::iter(items)))
     }
 
-    pub(super) async fn preview_as_leader(
+    /// Previews a submission without looking at its readers. Must be called on the leader.
+    pub(super) async fn preview_one_stack(
         &self,
         received: ReceivedSubmission,
     ) -> Result<Vec<v1::PreviewItem>, Status> {
@@ -266,7 +275,10 @@ impl Api {
             let contents = read_omitted_files(&self.replica, header, files).await?;
             receiver.supply(contents);
         }
-        let received = assemble(receiver).await.map_err(to_status)?;
+        let mut received = assemble(receiver).await.map_err(to_status)?;
+        if received.header.stored_source {
+            received = Box::pin(self.expand_stored_source(received)).await?;
+        }
         if received.credentials.is_some() {
             self.require_private_network()?;
         }
@@ -298,6 +310,14 @@ impl Api {
         header: &mut v1::SubmitHeader,
     ) -> Result<(), Status> {
         permit.check(header)?;
+        self.check_review_option(header).await?;
+        // Outputs of the caller's choice would be recorded, and later compared with the real ones.
+        if !permit.caller.is_member
+            && (header.returns_outputs || !header.planned_sources.is_empty())
+        {
+            let message = "only a cluster member may set `returns_outputs` or `planned_sources`";
+            return Err(permission_denied(message));
+        }
         if (header.configuration.iter()).any(|settings| settings.passed.is_some()) {
             self.require_private_network()?;
         }

@@ -8,6 +8,7 @@ mod plugins;
 mod progress;
 mod publishing;
 mod shutdown;
+mod stored_source;
 
 use std::process::{Child, Stdio};
 

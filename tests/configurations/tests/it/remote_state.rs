@@ -3,6 +3,8 @@
 mod access;
 mod backends;
 mod configurations;
+mod downstream;
+mod stored_source;
 mod templates;
 
 use anneal_test_configurations::Project;

@@ -1,5 +1,6 @@
 //! Tests for `anneal webhook` and the delivery of notifications.
 
+mod out_of_date;
 mod receiver;
 
 use std::{fs, net::TcpListener, thread, time::Duration};

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::fixture::{BLOCKED, BrowserFixture, DESKTOP, HEALTHY, PHONE};
 
 /// WebDriver's code points for the Down and Escape keys.
-const DOWN: char = '\u{e015}';
+pub(super) const DOWN: char = '\u{e015}';
 const ESCAPE: char = '\u{e00c}';
 /// Upper bound on the number of tab stops on any page.
 const MAX_TAB_STOPS: usize = 60;
@@ -80,7 +80,7 @@ async fn accessible_names(browser: &Browser) -> Vec<(String, String)> {
 
 /// Asserts that the page and its dialog fit the screen, that all controls have names, and that all
 /// text has sufficient contrast in both themes.
-async fn assert_accessible_on_phone(browser: &Browser, page: &str) {
+pub(super) async fn assert_accessible_on_phone(browser: &Browser, page: &str) {
     let overflow = "const it = document.querySelector('dialog');
         return [document.documentElement.scrollWidth, it ? it.scrollWidth - it.clientWidth : 0]";
     assert_eq!(browser.run(overflow).await, json!([PHONE.0, 0]), "{page}");
@@ -100,7 +100,7 @@ async fn assert_accessible_on_phone(browser: &Browser, page: &str) {
     }
 }
 
-async fn tab_to(browser: &Browser, selector: &str) {
+pub(super) async fn tab_to(browser: &Browser, selector: &str) {
     let is_focused = format!("return document.activeElement.matches({})", json!(selector));
     browser.wait_for_text_in(selector, "").await;
     for _ in 0..MAX_TAB_STOPS {

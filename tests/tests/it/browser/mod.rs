@@ -12,6 +12,7 @@ mod fixture;
 mod graph;
 mod history;
 mod large;
+mod links;
 mod plans;
 mod stack;
 mod stacks;

@@ -32,6 +32,7 @@ use crate::plan::directory::guard::{self, Source, refuse_duplicates};
 use crate::plan::directory::returned::ReturnedFiles;
 use crate::plan::directory::{diagnostics, print, running};
 use crate::plan::file::SavedPlan;
+use crate::plan::readers;
 use crate::plan_status::{self, VERIFYING};
 use crate::select::configuration::{self, refused};
 
@@ -93,6 +94,34 @@ pub(crate) async fn apply(
             .apply_deferred(&mut change.request, plan, source)
             .await?;
         applier.conclude(&change.request).await
+    }
+    .await;
+    session.close().await;
+    outcome
+}
+
+/// Plans the stored source that `request` asks for, and applies the plan if the operator confirms.
+pub(crate) async fn apply_stored(
+    ctx: &CliContext,
+    mut request: ConfigurationRequest,
+    flags: &PlanFlags,
+    execution: &Execution,
+) -> Outcome {
+    if let Some(settings) = &mut request.header.configuration {
+        settings.is_auto_approved = execution.confirmation.yes;
+    }
+    let session = ctx.open(Purpose::ChangeThenExecute).await?;
+    let applier = Applier::new(ctx, &session, flags, execution, ReturnedFiles::default());
+    let outcome = async {
+        let attempt = async || {
+            let plan = running::plan(&session, &request).await?;
+            applier.review(&request, &plan).await?;
+            let submitted = applier.submit(&request, &plan, None).await?;
+            Ok(submitted.map(|()| plan))
+        };
+        let plan = applier.driver.until_current(attempt).await?;
+        applier.apply_deferred(&mut request, plan, None).await?;
+        applier.conclude(&request).await
     }
     .await;
     session.close().await;
@@ -445,7 +474,7 @@ impl<'a> Applier<'a> {
         let is_covered =
             summary.delete + summary.replace == 0 && (may_change || summary.update == 0);
         if self.driver.confirmation.yes && !is_covered {
-            self.show(plan)?;
+            self.show(&request.stack(), plan)?;
             return Err(incomplete(
                 "--yes does not approve the remaining changes, because they were not in the \
                  first plan and would update, replace or delete existing objects",
@@ -460,7 +489,7 @@ impl<'a> Applier<'a> {
         diagnostics::require_applicable(plan)?;
         self.files.write(request, plan.files.clone())?;
         let stack = request.stack();
-        self.show(plan)?;
+        self.show(&stack, plan)?;
         print::creation(self.ctx, request, plan.summary.base_revision);
         if !(destroys_stack(request) || plan.summary.has_changes) {
             return Ok(());
@@ -468,13 +497,16 @@ impl<'a> Applier<'a> {
         (self.driver.confirm(&stack, destroys_stack(request), None)).await
     }
 
-    fn show(&self, plan: &ConfigurationPlan) -> Outcome {
+    fn show(&self, stack: &StackName, plan: &ConfigurationPlan) -> Outcome {
         let confirmation = self.driver.confirmation;
         if self.ctx.format() == OutputFormat::Json {
-            confirmation.show(self.ctx, &String::from_utf8_lossy(&plan.document))?;
+            let readers = output::readers::render(stack, &plan.summary);
+            let text = String::from_utf8_lossy(&plan.document).into_owned() + &readers;
+            confirmation.show(self.ctx, &text)?;
         } else {
             let mut out = Out::new();
             print::write_text(self.ctx, &mut out, &plan.document, self.has_color)
+                .and_then(|()| readers::print(self.ctx, &mut out, stack, &plan.summary))
                 .and_then(|()| out.text(if confirmation.yes { "\n" } else { "" }))
                 .and_then(|()| out.finish())
                 .map_err(|_| {
@@ -485,8 +517,8 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    /// Fails unless Terraform's state still permits `plan`. `source` is `None` only for a saved
-    /// plan that needs no directory, and whose directory was not found.
+    /// Fails unless Terraform's state still permits `plan`. `source` is `None` for a stored source,
+    /// and for a saved plan that needs no directory, and whose directory was not found.
     async fn check_backend(
         &self,
         request: &ConfigurationRequest,

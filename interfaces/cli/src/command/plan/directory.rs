@@ -87,6 +87,7 @@ impl PlanArgs {
             settings.extra_documents = vec![Kind::ShowJson.into(), Kind::Messages.into()];
         }
         change.files.request_with_plans(&mut change.request);
+        change.request.header.downstream = self.downstream();
         let plan = if ctx.has_endpoints() || Embedded::exists() || destination.is_some() {
             plan_on_member(ctx, &mut change, destination.as_deref()).await?
         } else {
@@ -96,7 +97,9 @@ impl PlanArgs {
             if let Some(log) = log {
                 log.finish().await;
             }
-            let plan = plan?;
+            let mut plan = plan?;
+            // Without any state, no stack can be a reader.
+            plan.summary.is_downstream = self.downstream;
             if change.request.terraform_state.is_none() && ctx.compatible.is_none() {
                 crate::output::note(NO_STATE_NOTE);
             }
@@ -108,12 +111,7 @@ impl PlanArgs {
             }
             _ => Ok(()),
         });
-        match printed {
-            // A `Failure` with exit code 0 means a closed pipe, as in `anneal plan | head`. Ignore
-            // that failure, so that `--detailed-exitcode` can still report changes with code 2.
-            Err(failure) if failure.code() != 0 => Err(failure),
-            _ => Ok(plan.summary.has_changes),
-        }
+        super::unless_failed(printed, plan.summary.has_changes)
     }
 }
 

@@ -2,10 +2,11 @@
 
 mod directory;
 pub(super) mod edit;
+mod stored;
 
 use std::path::{Path, PathBuf};
 
-use anneal_client::StackName;
+use anneal_client::{StackName, v1};
 use clap::Args;
 
 use super::review;
@@ -21,6 +22,7 @@ use crate::plan::args::ChangeArgs;
 use crate::plan::cluster_id;
 use crate::plan::file::{self, SavedPlan};
 use crate::plan::request::PlanRequest;
+use crate::plan::stored::Source;
 use crate::select::target::Target;
 
 /// Arguments of `anneal plan`.
@@ -37,7 +39,7 @@ use crate::select::target::Target;
 pub(crate) struct PlanArgs {
     /// Template file (`-` for standard input), directory of .tf files or name of a stack [default:
     /// anneal.yaml, or else the .tf files in this directory]
-    #[arg(value_name = "FILE|DIR|STACK")]
+    #[arg(value_name = "FILE|DIR|STACK", conflicts_with = "stored")]
     name: Option<String>,
 
     /// Save the plan to FILE, for `anneal apply FILE`
@@ -50,6 +52,21 @@ pub(crate) struct PlanArgs {
 
     #[command(flatten)]
     expiry: review::Expiry,
+
+    /// Also plan the stacks that read the changed outputs, and their readers. Their plans do not
+    /// affect the exit code
+    #[arg(long, conflicts_with = "request_review")]
+    downstream: bool,
+
+    /// With --downstream and .tf files, also give the credentials of --pass-env and --pass-file to
+    /// this reader, which may be NAMESPACE/NAME. May be repeated
+    #[arg(
+        long,
+        value_name = "STACK",
+        requires = "downstream",
+        conflicts_with = "request_review"
+    )]
+    pass_to: Vec<String>,
 
     /// Exit with code 2 if the plan has changes
     #[arg(long)]
@@ -68,13 +85,19 @@ impl PlanArgs {
             return Err(Failure::Usage("--expires-in needs --request-review".into()));
         }
         let detailed_exitcode = self.detailed_exitcode;
-        let (selection, name) = (&self.change.selection, self.name.as_deref());
-        let has_changes = match selection.target(ctx, name, self.change.destroy).await? {
-            Target::Directory(path) if self.request_review => {
+        if !self.pass_to.is_empty() && !ctx.has_endpoints() {
+            return Err(Failure::Usage(
+                "--pass-to needs a cluster: pass --endpoints".into(),
+            ));
+        }
+        let (name, flags) = (self.name.as_deref(), &self.configuration);
+        let has_changes = match self.change.source(ctx, name, flags).await? {
+            Source::Stored(request) => Box::pin(self.plan_stored(ctx, *request)).await?,
+            Source::Target(Target::Directory(path)) if self.request_review => {
                 self.review_directory(ctx, &path).await?
             }
-            Target::Directory(path) => self.plan_directory(ctx, &path).await?,
-            target => self.plan_template(ctx, target).await?,
+            Source::Target(Target::Directory(path)) => self.plan_directory(ctx, &path).await?,
+            Source::Target(target) => self.plan_template(ctx, target).await?,
         };
         if has_changes && detailed_exitcode {
             Err(Failure::Silent(PLAN_HAS_CHANGES))
@@ -83,9 +106,22 @@ impl PlanArgs {
         }
     }
 
+    fn downstream(&self) -> Option<v1::Downstream> {
+        let credentials_for = self.pass_to.clone();
+        self.downstream
+            .then_some(v1::Downstream { credentials_for })
+    }
+
     /// Prints the plan for a template or a stack. Returns whether the plan has changes.
     async fn plan_template(self, ctx: &CliContext, target: Target) -> Outcome<bool> {
+        if !self.pass_to.is_empty() {
+            let problem = "--pass-to needs .tf files, because the plan of a template carries no \
+                           credentials\n  to plan that reader, apply this plan and then run: \
+                           anneal plan --stored --stack NAME --pass-env PATTERNS";
+            return Err(Failure::Usage(problem.into()));
+        }
         self.configuration.reject_for_template()?;
+        let downstream = self.downstream();
         if ctx.output_choice() == OutputChoice::TerraformJson {
             return Err(unsupported_terraform_json());
         }
@@ -97,6 +133,7 @@ impl PlanArgs {
             .open(ctx, target, &self.configuration, Purpose::ReadObjects);
         let (session, mut request) = opened.await?;
         request.options.is_for_viewers = ctx.output_choice() == OutputChoice::Markdown;
+        request.options.downstream = downstream;
         let has_changes = if self.request_review {
             request_review(ctx, &session, &request, self.expiry).await
         } else {
@@ -147,6 +184,11 @@ async fn save_and_print(
         _ => Ok(()),
     });
     warn_about_template(ctx, session, request, deleted).await;
+    unless_failed(printed, has_changes)
+}
+
+/// Returns `has_changes`, unless the plan could not be `printed`.
+fn unless_failed(printed: Outcome, has_changes: bool) -> Outcome<bool> {
     match printed {
         // A `Failure` with exit code 0 means a closed pipe, as in `anneal plan | head`. Ignore that
         // failure, so that `--detailed-exitcode` can still report changes with code 2.

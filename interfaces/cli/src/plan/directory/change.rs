@@ -93,7 +93,7 @@ impl Change {
         args.state.reject_directory()?;
         let (state_file, limits) = (args.state.file(), ctx.template_limits());
         let state = state_file.map(|path| read_document(path, &limits));
-        let (targets, excludes) = (flags.targets()?, flags.excludes()?);
+        let targets = flags.targets()?;
         let (passed, started) = (flags.credentials.collect(ctx)?, SystemTime::now());
         let (credentials, paths) = passed.map(|it| (it.credentials, it.paths)).unzip();
         let mut private_files = paths.unwrap_or_default();
@@ -110,27 +110,12 @@ impl Change {
         let prepared = configuration::prepare(ctx, directory, &flags.variables, &options)?;
         let mode = args.state.publish_state;
         let publishing = mode.map(|mode| publishing::request(&prepared.state_location, mode));
-        let settings = v1::Configuration {
-            excludes,
-            refresh_only: args.refresh_only,
-            skip_refresh: args.refresh == Some(false),
-            hides_sensitive_output: ctx.compatible.is_some(),
-            passed: credentials.as_ref().map(v1::PassedCredentials::given_names),
-            cluster_credentials: flags.credentials.choice().into(),
-            clean_workdir: flags.cleans_workdir(ctx),
-            lock_timeout_ms: flags.lock_timeout_ms(),
+        let source = v1::Configuration {
             accept_changes: args.state.accept_changes,
-            color: flags.color() && ctx.output_choice() == OutputChoice::Table,
-            terraform_json: ctx.output_choice() == OutputChoice::TerraformJson,
             publishing: publishing.transpose().map_err(Failure::new)?,
-            extra_documents: Vec::from_iter(
-                output::stream::is_enabled().then_some(v1::plan_document::Kind::Messages.into()),
-            ),
             ..prepared.configuration
         };
-        if let Some(conflict) = settings.conflict(!args.replace.is_empty()) {
-            return Err(Failure::Usage(conflict.into()));
-        }
+        let settings = run_settings(ctx, args, flags, credentials.as_ref(), source)?;
         configuration::enter(ctx, directory)?;
         if flags.move_identity && !ctx.has_endpoints() && !Embedded::exists() {
             let message = "cannot move the identity: this directory has no local state";
@@ -184,15 +169,8 @@ impl Change {
         let upload = prepared.files.into_iter();
         request.files = upload.map(|(name, data)| Text::new(name, data)).collect();
         request.credentials = credentials;
-        request.header.is_for_viewers = ctx.output_choice() == OutputChoice::Markdown;
-        request.header.note = ctx.note.get();
         request.terraform_state = state;
-        request.header.options = Some(args.options.clone().into());
-        request.header.replace.clone_from(&args.replace);
-        // Without cluster endpoints, the command uses the local state in `.anneal`, and no server
-        // checks for drift between commands. In that case, read every object before planning by
-        // default.
-        request.header.refresh = args.refresh.unwrap_or(!ctx.has_endpoints());
+        set_run_options(ctx, args, &mut request.header);
         let has_local_state = if ctx.has_endpoints() {
             Embedded::exists_in(directory)
         } else {
@@ -376,11 +354,6 @@ impl Change {
         saved.backend_precondition = self.precondition.to_json();
         saved.providers.clone_from(&self.usage.providers);
         saved.writes_files = self.usage.writes_files;
-        // A plan in Terraform's JSON format contains secrets, and `anneal apply FILE` would print
-        // them. Save a one-line summary as the plan's text instead.
-        if has_setting(&self.request, |it| it.terraform_json) {
-            saved.text = format!("Plan: {}.\n", plan.summary.changes).into();
-        }
         let settings = saved.header.configuration.as_mut();
         if let Some((settings, storable)) = settings.zip(self.storable_variables.clone()) {
             settings.variables = vec![storable.source];
@@ -395,7 +368,49 @@ impl Change {
     }
 }
 
-fn check_flags(args: &ChangeArgs) -> Outcome {
+/// Adds the options of this run to the settings that describe its `source`.
+pub(crate) fn run_settings(
+    ctx: &CliContext,
+    args: &ChangeArgs,
+    flags: &PlanFlags,
+    credentials: Option<&v1::PassedCredentials>,
+    source: v1::Configuration,
+) -> Outcome<v1::Configuration> {
+    let settings = v1::Configuration {
+        excludes: flags.excludes()?,
+        refresh_only: args.refresh_only,
+        skip_refresh: args.refresh == Some(false),
+        hides_sensitive_output: ctx.compatible.is_some(),
+        passed: credentials.map(v1::PassedCredentials::given_names),
+        cluster_credentials: flags.credentials.choice().into(),
+        clean_workdir: flags.cleans_workdir(ctx),
+        lock_timeout_ms: flags.lock_timeout_ms(),
+        color: flags.color() && ctx.output_choice() == OutputChoice::Table,
+        terraform_json: ctx.output_choice() == OutputChoice::TerraformJson,
+        extra_documents: Vec::from_iter(
+            output::stream::is_enabled().then_some(v1::plan_document::Kind::Messages.into()),
+        ),
+        ..source
+    };
+    match settings.conflict(!args.replace.is_empty()) {
+        Some(conflict) => Err(Failure::Usage(conflict.into())),
+        None => Ok(settings),
+    }
+}
+
+/// Sets the options of this run that are outside the configuration's settings.
+pub(crate) fn set_run_options(ctx: &CliContext, args: &ChangeArgs, header: &mut v1::SubmitHeader) {
+    header.is_for_viewers = ctx.output_choice() == OutputChoice::Markdown;
+    header.note = ctx.note.get();
+    header.options = Some(args.options.clone().into());
+    header.replace.clone_from(&args.replace);
+    // Without cluster endpoints, the command uses the local state in `.anneal`, and no server
+    // checks for drift between commands. In that case, read every object before planning by
+    // default.
+    header.refresh = args.refresh.unwrap_or(!ctx.has_endpoints());
+}
+
+pub(crate) fn check_flags(args: &ChangeArgs) -> Outcome {
     let problem = if !args.selection.inputs.environments.is_empty() {
         configuration::ENVIRONMENT_ERROR
     } else if args.kept.keep || !args.kept.clear_parameters.is_empty() {

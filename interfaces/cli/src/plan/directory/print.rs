@@ -9,6 +9,7 @@ use crate::cli::OutputChoice;
 use crate::context::CliContext;
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out, plan_json};
+use crate::plan::readers;
 
 /// The ANSI style codes that a plan may use, such as `31` for red. No other escape sequence is
 /// passed to the terminal.
@@ -20,7 +21,6 @@ const UNUSED_STATE: &str = "The plan therefore proposes to create objects that T
 
 /// Prints the result of `anneal plan`.
 pub(crate) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) -> Outcome {
-    let mut out = Out::new();
     let hint = change.selection_hint().map(|hint| format!("\n  {hint}"));
     let advice = |state: &str| match change.related_advice() {
         Some(hint) => format!("The plan may therefore duplicate that stack's objects.\n  {hint}"),
@@ -37,12 +37,26 @@ pub(crate) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) 
     if let Err(Failure::General { message, hint, .. }) = refusal {
         note = Some(format!("{message}\n  {hint}"));
     }
+    with_note(ctx, &change.request, plan, note)
+}
+
+/// Prints the plan of `request` in the selected format, with a `note` about an unused state.
+pub(crate) fn with_note(
+    ctx: &CliContext,
+    request: &ConfigurationRequest,
+    plan: &ConfigurationPlan,
+    mut note: Option<String>,
+) -> Outcome {
+    let mut out = Out::new();
     match ctx.output_choice() {
-        OutputChoice::TerraformJson => out.bytes(&plan.document)?,
+        OutputChoice::TerraformJson => {
+            out.bytes(&plan.document)?;
+            readers::print(ctx, &mut out, &request.stack(), &plan.summary)?;
+        }
         OutputChoice::Json => {
             let (summary, resources) = (plan.summary.clone(), plan.resources.clone());
             out.json(&plan_json::PlanJson::new(
-                &change.request.stack(),
+                &request.stack(),
                 summary,
                 resources,
             ))?;
@@ -50,7 +64,7 @@ pub(crate) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) 
         OutputChoice::Markdown => {
             let mut text = String::from_utf8_lossy(&plan.document).into_owned();
             text.extend(note.take().map(|note| format!("\nNote: {note}")));
-            let stack = change.request.stack();
+            let stack = request.stack();
             out.text(&output::markdown::plan(
                 &stack,
                 &plan.summary,
@@ -59,8 +73,9 @@ pub(crate) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) 
             ))?;
         }
         OutputChoice::Table => {
-            let has_color = has_setting(&change.request, |it| it.color);
+            let has_color = has_setting(request, |it| it.color);
             write_text(ctx, &mut out, &plan.document, has_color)?;
+            readers::print(ctx, &mut out, &request.stack(), &plan.summary)?;
             // The note warns about an existing state that the plan does not import. Print the note
             // on standard output, because CI pipelines publish only that stream with the plan.
             (note.take()).map_or(Ok(()), |note| out.line(&format!("\nNote: {note}")))?;
@@ -70,7 +85,7 @@ pub(crate) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) 
         output::note(&format!("warning: {note}"));
     }
     out.finish()?;
-    creation(ctx, &change.request, plan.summary.base_revision);
+    creation(ctx, request, plan.summary.base_revision);
     warnings(plan);
     Ok(())
 }

@@ -1,11 +1,11 @@
-//! Checks the manual against the product: the generated reference, the tutorial and all links.
+//! Checks the manual against the product: the generated reference, the examples and all links.
 //!
-//! `BLESS=1 make test CRATE=cli ONLY=manual::` regenerates the reference and the tutorial's output.
+//! `BLESS=1 make test CRATE=cli ONLY=manual::` regenerates the reference and the examples' output.
 
+mod examples;
 mod links;
 mod reference;
 mod resource_types;
-mod tutorial;
 
 use std::fs;
 use std::path::{Path, PathBuf};

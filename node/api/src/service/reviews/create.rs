@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     access::identity::Identity,
-    service::{Api, reads::begin_read},
+    service::{Api, downstream::hide_readers, reads::begin_read},
     status::to_status,
 };
 
@@ -42,6 +42,13 @@ struct Planned {
     is_destructive: bool,
 }
 
+/// A review that has been planned.
+pub(super) struct Draft {
+    pub(super) entry: Entry,
+    /// `None` if an earlier attempt of the request has already stored the review.
+    pub(super) content: Option<v1::StoredReviewContent>,
+}
+
 impl Api {
     /// Creates a review, or returns the review that an earlier attempt of the request has created.
     pub(super) async fn create_review(
@@ -49,6 +56,18 @@ impl Api {
         planner: &Identity,
         message: v1::CreateReviewRequest,
     ) -> Result<Entry, Status> {
+        let Draft { entry, content } = self.draft_review(planner, message).await?;
+        if let Some(content) = content {
+            self.insert_review(&entry, content, None).await?;
+        }
+        Ok(entry)
+    }
+
+    pub(super) async fn draft_review(
+        &self,
+        planner: &Identity,
+        message: v1::CreateReviewRequest,
+    ) -> Result<Draft, Status> {
         let lifetime_ms = self.check_review_lifetime(message.lifetime_ms).await?;
         let mut submission = normalize(message.submission.unwrap_or_default());
         let mut received = self.receive_whole(submission.clone()).await?;
@@ -64,9 +83,17 @@ impl Api {
         let is_same = |it: &Entry| {
             it.stored.last_request_id == header.request_id && it.stored.planner == planner.key
         };
-        if let Some(earlier) = entries.into_iter().find(is_same) {
-            return Ok(earlier);
+        if let Some(entry) = entries.into_iter().find(is_same) {
+            let content = None;
+            return Ok(Draft { entry, content });
         }
+        let uses_stored_source = submission.header.iter().any(|it| it.stored_source);
+        if uses_stored_source && !message.unstored_variables.is_empty() {
+            Self::check_stored_inputs(&header, "further variables")?;
+        }
+        let mut ephemeral = message.ephemeral_variables;
+        ephemeral
+            .extend((self.omit_ephemeral_variables(&header.namespace, &mut submission)).await?);
         add_variables(&mut received.header, message.unstored_variables);
         let credentials_version = self
             .replica
@@ -116,15 +143,15 @@ impl Api {
             version: 0,
         };
         if header.configuration.is_some() {
-            plan.ephemeral_variables = message.ephemeral_variables;
+            plan.ephemeral_variables = ephemeral;
         }
         let content = v1::StoredReviewContent {
             submission: Some(submission),
             plan: Some(plan),
             terraform_json_gzip: terraform_json_gzip.into(),
         };
-        self.insert_review(&entry, content).await?;
-        Ok(entry)
+        let content = Some(content);
+        Ok(Draft { entry, content })
     }
 
     /// Validates the requested lifetime of a review and returns the lifetime to use. 0 selects the
@@ -147,6 +174,11 @@ impl Api {
 
     async fn plan_for_review(&self, mut received: ReceivedSubmission) -> Result<Planned, Status> {
         self.check_planner(&received)?;
+        if received.header.downstream.is_some() {
+            return Err(invalid_argument(
+                "a review holds the plan of one stack: run `anneal plan --downstream` separately",
+            ));
+        }
         received.header.is_for_viewers = true;
         if let Some(configuration) = &mut received.header.configuration {
             configuration.push_extra_documents(plan_document::Kind::ShowJson);
@@ -160,6 +192,9 @@ impl Api {
         let json = plan::document(&items, plan_document::Kind::ShowJson);
         let terraform_json_gzip = compress(json).await?;
         let mut plan = plan::collect(redactor.plan(items));
+        // Whoever may view this namespace can read the review.
+        (plan.summary.iter_mut())
+            .for_each(|summary| hide_readers(summary, |it| it == header.namespace));
         plan.has_backend_precondition = plan::has_backend_precondition(&header);
         plan.settings = plan::settings(&header);
         plan.settings.iter_mut().for_each(|it| redactor.text(it));

@@ -4,17 +4,20 @@
 //! review submits those stored bytes, so a client cannot substitute another change.
 
 mod apply;
-mod bundle;
 mod capacity;
 mod create;
 mod gate;
 mod large_requests;
+pub(super) mod out_of_date;
 mod plan;
 mod planner_role;
+mod request_record;
+mod stack_fields;
 mod store;
 
 use std::io::Read as _;
 
+use anneal_changes::submission::bundle::{self, Parts};
 use anneal_changes::submission::{SubmitError, namespace, request_id};
 use anneal_proto::v1::{
     self, ReviewState,
@@ -26,12 +29,11 @@ use flate2::read::GzDecoder;
 use tonic::{Code, Request, Response, Status};
 
 pub(super) use self::gate::Unplanned;
-use self::{bundle::Parts, large_requests::LargeRequestLimit, store::Entry};
+use self::{large_requests::LargeRequestLimit, store::Entry};
 use super::{
     Api,
-    forward::{CallRoute, route_call},
+    forward::{CallRoute, on_leader, route_call},
     reads::begin_read,
-    stacks::on_leader,
 };
 use crate::{
     access::{
@@ -250,6 +252,9 @@ impl Api {
 /// Prevents self-approval. Returns an error message if `approver` may be the same person who
 /// created the plan.
 fn conflict_of_interest(entry: &Entry, approver: &Identity) -> Option<String> {
+    if entry.is_from_cluster() {
+        return None;
+    }
     let (review, name) = (&entry.review, &approver.name);
     let reason = if approver.key.is_empty() || entry.stored.planner.is_empty() {
         return Some(

@@ -12,7 +12,7 @@ use anneal_resource::credentials;
 use anneal_statemachine::{
     StateMachine,
     command::CommandKind,
-    id::RequestId,
+    id::{RequestId, StackId},
     record::{Record, RecordAudit, RecordKey, RecordKind, RecordWrite},
 };
 use anneal_store::files::{
@@ -27,6 +27,7 @@ use tonic::{Code, Status};
 use super::{
     bundle::{self, Parts},
     capacity::{self, uses_file_store},
+    request_record::RequestRecord,
 };
 use crate::{
     service::{Api, reads::begin_read},
@@ -105,6 +106,19 @@ impl Entry {
 
     pub(super) fn is_open(&self) -> bool {
         self.is_waiting() || self.review.state() == ReviewState::Applying
+    }
+
+    /// Returns whether the cluster has requested the review, because the stack was out of date.
+    pub(super) fn is_from_cluster(&self) -> bool {
+        !self.stored.cause.is_empty()
+    }
+
+    /// Returns whether this is the cluster's last request for a stack that is still out of date.
+    /// Without such a review, the cluster would forget a rejection.
+    fn is_last_request(&self, state: &StateMachine) -> bool {
+        let stack = StackId(self.stored.stack_id);
+        let record = RequestRecord::find(state, &self.review.namespace, stack);
+        record.request.is_some_and(|it| it.id == self.review.id)
     }
 
     fn key(&self) -> RecordKey {
@@ -193,7 +207,7 @@ fn cleanup(state: &StateMachine, namespace: &str) -> Vec<RecordWrite> {
     let entries = Entry::list(state, Some(namespace));
     let mut writes = Vec::new();
     for (position, entry) in entries.iter().filter(|it| !it.is_open()).enumerate() {
-        if position >= MAX_CLOSED {
+        if position >= MAX_CLOSED && !entry.is_last_request(state) {
             writes.push(deletion(entry.key()));
             writes.extend(entry.content_keys().map(deletion));
         } else if entry.content(state).is_some() {
@@ -234,10 +248,12 @@ impl Api {
         }
     }
 
+    /// Stores a new review, together with the write of its [`RequestRecord`] if it has one.
     pub(super) async fn insert_review(
         &self,
         entry: &Entry,
         mut content: v1::StoredReviewContent,
+        request: Option<RecordWrite>,
     ) -> Result<(), Status> {
         let namespace = &entry.review.namespace;
         let [content_key, bundle_key] = entry.content_keys();
@@ -260,6 +276,7 @@ impl Api {
         self.replica
             .read(|state| capacity::check(state, namespace, bytes))?;
         let mut writes = entry.writes();
+        writes.extend(request);
         writes.push(RecordWrite {
             key,
             value: Some(value),
@@ -311,7 +328,7 @@ impl Api {
         }
     }
 
-    async fn write_reviews(
+    pub(super) async fn write_reviews(
         &self,
         writes: Vec<RecordWrite>,
         audit: Option<RecordAudit>,

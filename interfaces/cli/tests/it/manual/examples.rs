@@ -1,4 +1,4 @@
-//! Runs the tutorial and compares the output of its commands with the page.
+//! Runs the tutorial and the self-contained guides, and compares the output with each page.
 //!
 //! A `yaml` or `hcl` block that starts with `# FILE` is saved under that name. In a `console`
 //! block, each line that starts with `$ ` is run, and the lines below it are the expected output.
@@ -7,7 +7,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anneal_test_support::{Daemon, TEST_TIMEOUT, eventually, free_address, isolated_command};
+use anneal_test_support::{
+    Daemon, TEST_TIMEOUT, eventually, free_address, free_port, isolated_command,
+};
 use regex::Regex;
 
 use super::{BINARY, is_blessing, repository};
@@ -18,10 +20,17 @@ const SHOWN_DIRECTORY: &str = "/home/you/tutorial";
 /// The member addresses that the page shows in place of free ones.
 const SHOWN_ADDRESSES: [&str; 3] = ["127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7403"];
 
+/// The port that a page's files give to an example service, in place of a free one.
+const SHOWN_SERVICE_PORT: &str = "8080";
+
 /// The state that the reader's shell keeps between commands.
 struct Shell {
     directory: PathBuf,
     addresses: [String; 3],
+    service_port: String,
+    /// The commands that failed. The page runs to its end regardless, because its last commands
+    /// stop the processes that it started.
+    failures: Vec<String>,
     /// The `export` commands so far.
     exports: String,
     /// The background jobs, `%1` first. Every job is a member.
@@ -84,7 +93,9 @@ impl Shell {
         }
         let output = self.command(line).output().unwrap();
         let text = String::from_utf8(output.stdout).unwrap();
-        assert!(output.status.success(), "`{line}` failed:\n{text}");
+        if !output.status.success() {
+            self.failures.push(format!("`{line}` failed:\n{text}"));
+        }
         // The note about another running member depends on what else runs on this machine.
         let lines = text
             .lines()
@@ -96,7 +107,9 @@ impl Shell {
             text = text.replace(&format!("{address} "), &format!("{shown:width$}"));
             text = text.replace(address, shown);
         }
-        text.replace(self.directory.to_str().unwrap(), SHOWN_DIRECTORY)
+        let port = Regex::new(&format!(r"\b{}\b", self.service_port)).unwrap();
+        port.replace_all(&text, SHOWN_SERVICE_PORT)
+            .replace(self.directory.to_str().unwrap(), SHOWN_DIRECTORY)
     }
 }
 
@@ -105,6 +118,8 @@ fn execute(page: &str, directory: &Path) -> String {
     let mut shell = Shell {
         directory: directory.to_owned(),
         addresses: SHOWN_ADDRESSES.map(|_| free_address()),
+        service_port: free_port().to_string(),
+        failures: Vec::new(),
         exports: String::new(),
         jobs: Vec::new(),
     };
@@ -113,6 +128,7 @@ fn execute(page: &str, directory: &Path) -> String {
             let (name, content) = file.split_once('\n').unwrap();
             let path = directory.join(name);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
+            let content = content.replace(SHOWN_SERVICE_PORT, &shell.service_port);
             fs::write(path, content).unwrap();
         }
         let Some(transcript) = block.strip_prefix("console\n") else {
@@ -128,6 +144,7 @@ fn execute(page: &str, directory: &Path) -> String {
         executed
     };
     let blocks: Vec<String> = page.split("```").map(execute_block).collect();
+    assert!(shell.failures.is_empty(), "{}", shell.failures.join("\n"));
     blocks.join("```")
 }
 
@@ -143,11 +160,11 @@ fn normalize(page: &str) -> Vec<String> {
     lines.map(squeeze).collect()
 }
 
-#[test]
-fn tutorial_output_is_current() {
-    let path = repository().join("docs/getting-started/tutorial.md");
+/// Runs a page in `docs/`, and compares the output with the page.
+fn assert_output_is_current(name: &str) {
+    let path = repository().join("docs").join(name);
     let page = fs::read_to_string(&path).unwrap();
-    assert!(page.matches("\n$ anneal ").count() > 5);
+    assert!(page.matches("\n$ anneal ").count() > 3);
     // Make the temporary path as long as `SHOWN_DIRECTORY`. Plans wrap long lines, so a path of
     // another length would change the line breaks.
     let directory = tempfile::Builder::new()
@@ -166,6 +183,26 @@ fn tutorial_output_is_current() {
         .find(|(shown, actual)| shown != actual);
     assert!(
         shown == actual,
-        "the tutorial is out of date: {difference:#?}\n{executed}"
+        "docs/{name} is out of date: {difference:#?}\n{executed}"
     );
+}
+
+#[test]
+fn tutorial_output_is_current() {
+    assert_output_is_current("getting-started/tutorial.md");
+}
+
+#[test]
+fn command_and_process_examples_are_current() {
+    assert_output_is_current("guides/commands-and-processes.md");
+}
+
+#[test]
+fn nested_template_group_and_environment_examples_are_current() {
+    assert_output_is_current("guides/reuse-templates.md");
+}
+
+#[test]
+fn linked_stack_examples_are_current() {
+    assert_output_is_current("guides/share-outputs.md");
 }
