@@ -30,6 +30,9 @@ pub(crate) enum SourceChange {
     Keep,
     Clear,
     Store(StorableSource),
+    /// The plan leaves out a part of this source. Nobody has approved that part, or has had the
+    /// roles to read its stacks, so only an equal stored source remains.
+    KeepIfEqual(StorableSource),
 }
 
 impl SourceChange {
@@ -46,7 +49,13 @@ impl SourceChange {
         if !is_ordinary || replica.feature_level() < Feature::LinkedStacks.since() {
             return Self::Keep;
         }
-        plan.source.clone().map_or(Self::Clear, Self::Store)
+        match plan.source.clone() {
+            None => Self::Clear,
+            Some(source) if settings.is_partial() || !plan.retained.is_empty() => {
+                Self::KeepIfEqual(source)
+            }
+            Some(source) => Self::Store(source),
+        }
     }
 }
 
@@ -69,6 +78,10 @@ pub(super) fn record(
     let source = match std::mem::take(&mut change.source) {
         SourceChange::Keep => options.source,
         SourceChange::Clear => None,
+        SourceChange::KeepIfEqual(source) => {
+            let submission = to_submission(received, source.variables);
+            (options.source).filter(|id| has_content(replica.files(), (*id).into(), &submission))
+        }
         SourceChange::Store(source) => {
             let difference = &change.difference;
             let is_idle = run::is_empty(difference) && difference.parameters.is_none();
@@ -233,7 +246,8 @@ pub fn find(
     let reason = match options.source.map(FileId::from) {
         None => {
             "it has no stored source. A cluster stores the source only of a configuration that \
-             reads another stack, at its next apply: run `anneal apply` in its directory"
+             reads another stack, at an apply without -target or -exclude: run `anneal apply` in \
+             its directory"
         }
         Some(id) if id == incomplete() => {
             "its last apply also sent files that Git ignores, which programs may need and which \

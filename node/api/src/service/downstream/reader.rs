@@ -6,7 +6,7 @@ use anneal_changes::configuration::RunRecord;
 use anneal_changes::submission::{CurrentStack, Language};
 use anneal_plan_summary::history;
 use anneal_proto::v1::{self, preview_item::Item};
-use anneal_provider_core::activity;
+use anneal_provider_core::activity::{self, Activity};
 use anneal_statemachine::access::Role;
 use prost::Message as _;
 use tonic::Status;
@@ -101,6 +101,12 @@ impl Api {
             let message = format!("planning it requires the planner role in namespace {namespace}");
             return Err(permission_denied(&message));
         }
+        // The reader would be planned with the trust of the user who last updated it.
+        if !job.root.delegated.is_empty() {
+            return Err(permission_denied(
+                "a Keystone login cannot plan other stacks: use a token issued by this cluster",
+            ));
+        }
         let needs_credentials = job.last_run.iter().any(|run| !run.passed.is_empty());
         if needs_credentials && job.credentials.is_none() {
             return Err(Status::failed_precondition(format!(
@@ -134,7 +140,9 @@ impl Api {
         received.credentials = job.credentials.cloned();
         self.restrict_to_caller(&mut received)?;
         let header = received.header.clone();
-        let result = Box::pin(self.preview_one_stack(received)).await;
+        // Progress names addresses, and only the first stack's secrets would be masked in them.
+        let preview = Box::pin(self.preview_one_stack(received));
+        let result = Activity::default().scope(preview).await;
         let redactor = self.caller_redactor(&header).await?;
         let mut items = result.map_err(|error| match &redactor {
             Some(redactor) => redactor.plan_error(&error),

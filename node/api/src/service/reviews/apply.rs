@@ -5,6 +5,7 @@
 //! reuses the stored id, so the state machine detects the duplicate.
 
 use anneal_changes::submission::{AUTHOR_LIMIT, ReceivedSubmission, request_id};
+use anneal_policy::Approval;
 use anneal_proto::v1::{self, ReviewState};
 use tonic::{Code, Status};
 
@@ -17,6 +18,7 @@ use super::{
     wrong_state,
 };
 use crate::{
+    access::identity::Identity,
     service::{Api, submissions::submit_reply},
     status::{status, to_status},
 };
@@ -25,6 +27,7 @@ impl Api {
     pub(super) async fn apply_review(
         &self,
         message: v1::ApplyReviewRequest,
+        caller: &Identity,
     ) -> Result<v1::SubmitReply, Status> {
         request_id(&message.request_id).map_err(to_status)?;
         let mut entry = self.find_review(&message.namespace, &message.id).await?;
@@ -37,6 +40,7 @@ impl Api {
             _ => return Err(wrong_state(&entry.review)),
         };
         if is_first_attempt {
+            self.require_second_person(&entry, caller).await?;
             entry.stored.apply_request_id = uuid::Uuid::now_v7().to_string();
         }
         let mut received = self.reviewed_submission(&entry).await?;
@@ -70,6 +74,29 @@ impl Api {
         }
         self.clean_up_reviews(&entry.review.namespace).await;
         result
+    }
+
+    /// The cluster does not count as a person: an operator can cause its review by changing another
+    /// stack. Where the policy requires two people, the `caller` therefore stands in for the requester.
+    async fn require_second_person(&self, entry: &Entry, caller: &Identity) -> Result<(), Status> {
+        let (review, approver) = (&entry.review, &entry.stored.approver);
+        let are_two = !approver.is_empty() && !caller.key.is_empty() && caller.key != *approver;
+        if !entry.is_from_cluster() || are_two {
+            return Ok(());
+        }
+        match self.required_approval(&review.namespace).await? {
+            Approval::None => return Ok(()),
+            Approval::Destructive if !review.destructive => return Ok(()),
+            Approval::Destructive | Approval::Always => {}
+        }
+        let v1::Review { id, namespace, .. } = review;
+        let message = format!(
+            "namespace {namespace} requires two authenticated people for this change, and the \
+             cluster requested review {id}: ask an operator other than {} to run `anneal review \
+             apply {id} --namespace {namespace}`",
+            review.approved_by
+        );
+        Err(status(Code::PermissionDenied, "self_approval", &message))
     }
 
     async fn reviewed_submission(&self, entry: &Entry) -> Result<ReceivedSubmission, Status> {

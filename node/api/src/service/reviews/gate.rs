@@ -145,7 +145,7 @@ fn review_required(message: String) -> Status {
 }
 
 impl Api {
-    async fn required_approval(&self, namespace: &str) -> Result<Approval, Status> {
+    pub(super) async fn required_approval(&self, namespace: &str) -> Result<Approval, Status> {
         // Use a linearizable read unless this member is the established leader. Any other member
         // may not have applied the latest policy yet.
         let is_current = matches!(

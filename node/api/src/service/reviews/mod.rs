@@ -127,6 +127,9 @@ impl Reviews for Api {
             if let Some(reason) = conflict_of_interest(entry, &approver) {
                 return Err(status(Code::PermissionDenied, "self_approval", &reason));
             }
+            if entry.is_from_cluster() {
+                entry.stored.approver = approver.key;
+            }
             entry.review.approved_by = approver.name;
             Ok(ReviewState::Approved)
         })
@@ -165,13 +168,14 @@ impl Reviews for Api {
 
     async fn apply(
         &self,
-        request: Request<v1::ApplyReviewRequest>,
+        mut request: Request<v1::ApplyReviewRequest>,
     ) -> Result<Response<v1::SubmitReply>, Status> {
+        let caller = Identity::attach(&self.replica, &mut request)?;
         if request.get_ref().credentials.is_some() {
             self.require_private_network()?;
         }
         let message = on_leader!(self, request, ReviewsClient, apply, forward_without_timeout);
-        self.apply_review(message).await.map(Response::new)
+        self.apply_review(message, &caller).await.map(Response::new)
     }
 }
 

@@ -91,8 +91,8 @@ impl Api {
         }
         Err(permission_denied(&format!(
             "a plan that combines the stored source of stack {} with {inputs} requires the \
-             operator role, because it could reveal stored secrets: leave them out, or plan from a \
-             checkout",
+             operator role, because it could reveal stored secrets: ask an operator, or plan \
+             that stack from a checkout",
             header.name
         )))
     }

@@ -4,7 +4,10 @@
 //! delegates the plan does not read the source again.
 
 use anneal_changes::configuration::source;
-use anneal_changes::submission::{Language, ReceivedSubmission, StackReader as _, SubmitError};
+use anneal_changes::submission::{
+    Language, ReceivedSubmission, StackReader as _, SubmitError, stored_parameters,
+};
+use anneal_definition::nested::is_internal_parameter;
 use anneal_proto::v1;
 use anneal_statemachine::{level::Feature, outcome::Rejection};
 use anneal_store::replica::Replica;
@@ -58,6 +61,10 @@ impl Api {
             || (received.header.configuration.iter()).any(|it| it.passed.is_some());
         if has_secrets && passes_credentials {
             Self::check_stored_inputs(&received.header, "passed credentials")?;
+        }
+        // So can the planned output of another stack, whose value the caller chooses.
+        if has_secrets && !received.header.planned_sources.is_empty() {
+            Self::check_stored_inputs(&received.header, "planned outputs")?;
         }
         Ok(received)
     }
@@ -117,7 +124,7 @@ fn check_request(level: u32, received: &ReceivedSubmission) -> Result<(), Submit
     Err(SubmitError::Argument(message.to_owned()))
 }
 
-/// Returns whether the source has values of sensitive Terraform variables. Blocks.
+/// Returns whether the source has sensitive variables or hidden parameters. Blocks.
 fn expand(replica: &Replica, received: &mut ReceivedSubmission) -> Result<bool, SubmitError> {
     let header = &mut received.header;
     let name = &header.name;
@@ -144,7 +151,8 @@ fn expand(replica: &Replica, received: &mut ReceivedSubmission) -> Result<bool, 
     header.set_verb(v1::Verb::Update);
     if header.configuration.is_none() {
         header.keep_absent = true;
-        return Ok(false);
+        let parameters = stored_parameters(replica, &current)?;
+        return Ok((parameters.iter()).any(|(name, it)| it.hidden && !is_internal_parameter(name)));
     }
     source::restore(replica, &current, received)
 }

@@ -235,6 +235,39 @@ fn reader_is_counted_named_or_planned_according_to_the_role_in_its_namespace() {
 }
 
 #[test]
+fn planner_cannot_choose_the_inputs_of_a_reader_that_stores_secrets() {
+    let project = Project::new("").served();
+    apply_sibling(&project, "net", NET, &[]);
+    let body = r#"resource "terraform_data" "sign" { input = READ.label }"#;
+    let secret = format!("{body}\nvariable \"password\" {{ sensitive = true }}");
+    apply_sibling(&project, "a", &reading("net", body), &[]);
+    apply_sibling(
+        &project,
+        "b",
+        &reading("net", &secret),
+        &["-var=password=swordfish"],
+    );
+    let template = DNS
+        .replace("default/billing", "net")
+        .replace("database", "label");
+    let hidden = format!("{template}parameters: {{ key: {{ type: string, hidden: true }} }}");
+    apply_template(&project, "c", &template, &[]);
+    apply_template(&project, "d", &hidden, &["-P", "key=swordfish"]);
+    project.ok(&["namespace", "set", "default", "--preset", "restricted"]);
+    let plan = plan_net(
+        &with_token(&project, "--role planner"),
+        "--downstream -var label=new",
+    );
+    let statuses = Vec::from_iter(list(&plan["readers"]).map(|it| word(&it["status"])));
+    assert_eq!(
+        statuses,
+        ["changed", "failed", "changed", "failed"],
+        "{plan:#}"
+    );
+    assert_contains(word(&plan["readers"][1]["problem"]), "operator role");
+}
+
+#[test]
 fn planned_secret_stays_masked_in_the_plans_of_readers() {
     let project = Project::new("").served();
     apply_sibling(&project, "net", NET, &[]);

@@ -181,6 +181,20 @@ fn source_lasts_until_the_stack_reads_no_other() {
 }
 
 #[test]
+fn targeted_apply_stores_no_source_that_it_has_not_planned() {
+    let project = reader("");
+    project.apply();
+    let targeted = ["apply", "--yes", "-target=terraform_data.server"];
+    apply_net(&project, "second");
+    project.ok(&targeted);
+    assert!(can_apply_stored(&project));
+
+    project.write("more.tf", "resource \"terraform_data\" \"unplanned\" {}");
+    project.ok(&targeted);
+    assert_contains(&text(&elsewhere(&project), &PLAN, 1), "without -target");
+}
+
+#[test]
 fn programs_run_from_the_stored_source_unless_it_had_ignored_files() {
     let project = reader(PROGRAM);
     project.write("../.git/HEAD", "");

@@ -121,10 +121,14 @@ fn applying_a_requested_review_leads_to_the_review_of_the_next_reader() {
     fs::remove_dir_all(chain.cluster.dir().join("app")).unwrap();
     chain.run("namespace set default --require-approval always");
     chain.set_zone("b");
-    // The operator has no role in `shared`.
-    let token = chain.run("token create ann --role operator --namespace default");
-    let variables = vec![("ANNEAL_TOKEN".into(), token.trim().into())];
-    let operator = chain.cluster.anneal().with_variables(variables);
+    // The operators have no role in `shared`.
+    let [ann, bob] = ["ann", "bob"].map(|name| {
+        let token = chain.run(&format!(
+            "token create {name} --role operator --namespace default"
+        ));
+        let variables = vec![("ANNEAL_TOKEN".into(), token.trim().into())];
+        chain.cluster.anneal().with_variables(variables)
+    });
 
     for (stack, source) in [("app", "shared/net"), ("dns", "default/app")] {
         let id = chain.next_review(stack, "");
@@ -134,8 +138,10 @@ fn applying_a_requested_review_leads_to_the_review_of_the_next_reader() {
         assert_eq!(data["changed_sources"], json!([source]));
         let show = format!("stack show {stack}");
         chain.wait_for(&show, |stack| stack["outputs"]["zone"] == "a");
-        operator.ok(&["review", "approve", &id, "--yes"]);
-        operator.ok(&["review", "apply", &id]);
+        ann.ok(&["review", "approve", &id, "--yes"]);
+        let alone = ann.run(&["review", "apply", &id]).err;
+        assert!(alone.contains("two authenticated people"), "{alone}");
+        bob.ok(&["review", "apply", &id]);
         chain.wait_for(&show, |stack| stack["outputs"]["zone"] == "b");
     }
     chain.wait_for_states(&["applied", "applied"]);
