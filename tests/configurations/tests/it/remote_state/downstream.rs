@@ -296,7 +296,7 @@ fn passed_credentials_reach_only_the_named_readers() {
     apply_sibling(&project, "net", NET, &[]);
     let body = r#"resource "terraform_data" "sign" { input = READ.label }"#;
     let mut variables = project.variables();
-    variables.insert("CLOUD_KEY".into(), "planted".into());
+    variables.push(("CLOUD_KEY".into(), "planted".into()));
     let job = project.anneal().with_variables(variables);
     for name in ["a", "b"] {
         project.write(&format!("../{name}/main.tf"), &reading("net", body));
