@@ -410,13 +410,14 @@ bench/reaction: ## Measure the latency of updates and of small stacks while N=10
 bench/patch: ## Compare patching a single resource in a large stack (N=100000) and in a small stack
 bench/groups: ## Compare adding a member to a large group of nested templates (N=100000) and to a small group
 bench/modules: ## Compare changing a module's input in a large Terraform configuration (N=100000) and in a small one
+bench/workflows: ## Compare a saved plan, a review and an edit beside a for_each in a large configuration (N=100000) and in a small one
 bench/dependencies: ## Measure the slowest log entry in stacks of each shape (N=100000)
 bench/restart: ## Measure recovery from a member restart, a leader crash and an engine crash (N=100000)
 bench/secure: ## Measure the overhead of TLS and encryption (N=100000)
 bench/idle: ## Measure the idle cost of N=100000 settled resources
 bench/profile: ## Profile CPU time by stage while N=100000 resources are created (needs perf)
 bench/browser: ## Measure web UI load time and responsiveness for a stack of N=100000 (needs chromium-driver)
-bench/reaction bench/patch bench/groups bench/modules bench/dependencies bench/restart bench/secure bench/idle bench/profile bench/browser: bench/%: release-binary
+bench/reaction bench/patch bench/groups bench/modules bench/workflows bench/dependencies bench/restart bench/secure bench/idle bench/profile bench/browser: bench/%: release-binary
 	@$(CARGO) run --release --locked -p anneal-bench -- $* --resources $(N)
 
 bench/heat: release-binary ## Benchmark the Heat API: create 10,000 small stacks concurrently, list them, and query a large stack
@@ -435,9 +436,9 @@ bench/calls bench/drift: bench/%: build
 	@$(BUILD) --release --locked -p anneal-test-provider
 	@$(CARGO) run --release --locked -p anneal-bench -- $* $(if $(PROVIDER),--provider $(PROVIDER))
 
-bench/beside: build ## Compare a member and local state with tofu: create, change and destroy AWS objects on moto (ENVIRONMENTS=4 of 50 objects each)
+bench/beside: build ## Compare a member and local state with tofu: create, change and destroy AWS objects on moto (ENVIRONMENTS=4 of 50 objects each; LATENCY_MS=50 delays each call)
 	@python3 -B tests/hcl/beside.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) \
-		--environments $(or $(ENVIRONMENTS),4)
+		--environments $(or $(ENVIRONMENTS),4) --latency-ms $(or $(LATENCY_MS),0)
 
 bench/plugins: build ## Measure the plugin memory and drift checks of 500 small AWS stacks on moto
 	@python3 -B tests/hcl/stacks.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)

@@ -106,10 +106,44 @@ impl Client {
         &self,
         request: &ConfigurationRequest,
     ) -> Result<ConfigurationPlan, Error> {
-        let header = self.annotate(request.header(&RequestId::fresh(), &self.by));
+        let header = request.header(&RequestId::fresh(), &self.by);
+        self.preview_configuration(header, request.documents())
+            .await
+    }
+
+    /// Returns the complete [`ConfigurationPlan::show_json`] of a `plan` that has only a
+    /// [partial](v1::PreviewSummary::is_json_partial) one. The cluster repeats the plan in full.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Refused`] if the plan is stale, or else the errors of [`Client::preview`].
+    pub async fn complete_plan_json(
+        &self,
+        request: &ConfigurationRequest,
+        plan: &ConfigurationPlan,
+    ) -> Result<Bytes, Error> {
+        let mut header = request.header(&RequestId::fresh(), &self.by);
+        let settings = header.configuration.get_or_insert_default();
+        (settings.allows_partial_json, settings.repeats_plan) = (false, true);
+        settings.extra_documents = vec![plan_document::Kind::ShowJson.into()];
+        let mut documents = request.documents();
+        documents.push((Kind::PlanRecord, Text::new("plan", plan.record.clone())));
+        let repeated = self.preview_configuration(header, documents).await?;
+        if repeated.summary.plan_id != plan.summary.plan_id || repeated.show_json.is_empty() {
+            let message = "the cluster did not repeat the plan: upgrade all members";
+            return Err(stream_error(&tonic::Status::failed_precondition(message)));
+        }
+        Ok(repeated.show_json)
+    }
+
+    async fn preview_configuration(
+        &self,
+        header: v1::SubmitHeader,
+        documents: Vec<(Kind, Text)>,
+    ) -> Result<ConfigurationPlan, Error> {
+        let header = self.annotate(header);
         let send = |documents| self.send_preview(&header, documents);
-        let documents = whole_parts(request.documents());
-        let mut preview = self.upload(&header, documents, send).await?;
+        let mut preview = self.upload(&header, whole_parts(documents), send).await?;
         let (mut resources, mut document, mut record) = (Vec::new(), Vec::new(), Vec::new());
         let (mut show_json, mut messages, mut files) = (Vec::new(), Vec::new(), Vec::new());
         while let Some(item) = (preview.items.message().await).map_err(|it| stream_error(&it))? {

@@ -106,12 +106,16 @@ impl Client {
         &self,
         request: v1::ShowReviewRequest,
     ) -> Result<v1::ReviewDetails, Error> {
-        self.read(|connection| {
+        let send = |connection| {
             let mut stub = ReviewsClient::new(connection).max_decoding_message_size(usize::MAX);
             let request = request.clone();
             async move { stub.show(request).await }
-        })
-        .await
+        };
+        if request.terraform_json {
+            // The JSON form may take a full plan.
+            return Ok(self.read_unbounded(send).await?.into_inner());
+        }
+        self.read(send).await
     }
 
     /// Approves a pending plan.

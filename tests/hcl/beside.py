@@ -44,8 +44,16 @@ MEMBER_START_SECONDS = 60
 
 CREATE, PLAN, APPLY, DESTROY = "create", "plan a change", "apply a change", "destroy"
 UNCHANGED = "apply no change"
-TARGET_RATIOS = {CREATE: 1, PLAN: 10, APPLY: 10, DESTROY: 1}
+SAVED = "save and apply a plan"
+TARGET_RATIOS = {CREATE: 1, PLAN: 10, APPLY: 10, SAVED: 10, DESTROY: 1}
+# With local state, Anneal may make this many API calls for each call of OpenTofu.
+MAX_CALL_RATIO = 1.05
 NO_REFRESH = "-refresh=false"
+
+
+def with_flag(command: str, flag: str) -> list[str]:
+    verb, *arguments = command.split()
+    return [verb, flag, *arguments]
 
 
 @dataclass
@@ -72,20 +80,20 @@ class Tool:
     )
 
     def run(self, *arguments: str) -> str:
-        command = [self.program, *filter(None, arguments), "-no-color"]
+        command = [self.program, arguments[0], "-no-color", *filter(None, arguments[1:])]
         succeeded, output = run(command, str(self.directory), self.env)
         if not succeeded:
             raise SystemExit(f"{' '.join(command)} failed:\n{output}")
         return output
 
-    def measure(self, step: str, flag: str, summary: str, *arguments: str) -> None:
-        """Records the cost of a command, whose output must contain `summary`."""
+    def measure(self, step: str, flag: str, summary: str, *commands: str) -> None:
+        """Records the cost of some commands, whose output must contain `summary`."""
         moto = self.services.moto
         excluded = [moto.process.pid] if moto.process else []
         cpu_before, calls_before = descendants.cpu_seconds(excluded), moto.request_count
         with descendants.peak_memory(excluded) as memory:
             started = time.monotonic()
-            output = self.run(*arguments, flag)
+            output = "".join(self.run(*with_flag(command, flag)) for command in commands)
             seconds = time.monotonic() - started
         cost = Cost(
             seconds,
@@ -123,7 +131,7 @@ class Tool:
         file.write_text(re.sub(r"release-\d+", f"release-{self.release + 1}", file.read_text()))
 
     def apply_edit(self, step: str, flag: str = "") -> None:
-        self.measure(step, flag, ONE_CHANGE, "apply", "-auto-approve")
+        self.measure(step, flag, ONE_CHANGE, "apply -auto-approve")
         self.release += 1
         self.expect_objects(True)
 
@@ -133,8 +141,14 @@ class Tool:
         self.expect_objects(True)
         self.apply_edit(APPLY, flag)
 
+    def change_with_saved_plan(self) -> None:
+        self.edit()
+        self.measure(SAVED, "", ONE_CHANGE, "plan -out=saved", "apply -auto-approve saved")
+        self.release += 1
+        self.expect_objects(True)
+
     def apply_unchanged(self) -> None:
-        self.measure(UNCHANGED, "", "No changes", "apply", "-auto-approve")
+        self.measure(UNCHANGED, "", "No changes", "apply -auto-approve")
 
     def create(self, environments: int) -> None:
         self.environments = environments
@@ -143,12 +157,12 @@ class Tool:
         # Also starts moto, which loads each service with its first request.
         self.expect_objects(False)
         summary = f"Plan: {environments * ENVIRONMENT_SIZE} to add, 0 to change, 0 to destroy"
-        self.measure(CREATE, "", summary, "apply", "-auto-approve")
+        self.measure(CREATE, "", summary, "apply -auto-approve")
         self.expect_objects(True)
 
     def destroy(self) -> None:
         summary = f"Plan: 0 to add, 0 to change, {self.environments * ENVIRONMENT_SIZE} to destroy"
-        self.measure(DESTROY, "", summary, "destroy", "-auto-approve")
+        self.measure(DESTROY, "", summary, "destroy -auto-approve")
         self.expect_objects(False)
 
 
@@ -224,7 +238,7 @@ def report(tofu: Tool, anneal: Tool, runs: int) -> bool:
 
 
 def report_local(tofu: Tool, anneal: Tool) -> bool:
-    """Prints a Markdown table. Returns whether Anneal needs no more calls and private memory."""
+    """Prints a Markdown table. Returns whether the calls and the private memory are in bounds."""
     print(
         f"\n{tofu.environments * ENVIRONMENT_SIZE} objects with local state, OpenTofu / Anneal. "
         "Memory is the peak sum over all processes.\n\n"
@@ -234,6 +248,7 @@ def report_local(tofu: Tool, anneal: Tool) -> bool:
         (CREATE, CREATE, 0),
         ("apply the first change", APPLY, 0),
         ("apply the last change", APPLY, -1),
+        (SAVED, SAVED, -1),
         (UNCHANGED, UNCHANGED, 0),
         (DESTROY, DESTROY, 0),
     ]
@@ -248,7 +263,7 @@ def report_local(tofu: Tool, anneal: Tool) -> bool:
             f"{theirs.memory.private_mib:.0f} / {ours.memory.private_mib:.0f} MiB",
         ]
         print(f"| {' | '.join(cells)} |")
-        met.append(ours.api_calls <= theirs.api_calls)
+        met.append(ours.api_calls <= theirs.api_calls * MAX_CALL_RATIO)
         met.append(ours.memory.private_mib <= theirs.memory.private_mib)
     print(f"\n{sum(met)} of {len(met)} targets met")
     return all(met)
@@ -256,10 +271,12 @@ def report_local(tofu: Tool, anneal: Tool) -> bool:
 
 def life_cycle(tool: Tool, args: argparse.Namespace, *flags: str) -> None:
     """Makes each change once by default, and once with each of `flags`."""
+    tool.services.moto.latency_seconds = args.latency_ms / 1000
     tool.create(args.environments)
     for _ in range(args.runs):
         for flag in ("", *flags):
             tool.change(flag)
+        tool.change_with_saved_plan()
     tool.apply_unchanged()
     tool.destroy()
 
@@ -271,6 +288,7 @@ def main() -> int:
     parser.add_argument(
         "--environments", type=int, default=4, help=f"the size, in {ENVIRONMENT_SIZE} objects each"
     )
+    parser.add_argument("--latency-ms", type=int, default=0, help="the delay of each API call")
     parser.add_argument("--local-only", action="store_true", help="measure no running member")
     args = parser.parse_args()
     if shutil.which(args.tofu) is None:

@@ -56,6 +56,7 @@ class Moto:
         self.process: subprocess.Popen[bytes] | None = None
         self.port = 0
         self.request_count = 0
+        self.latency_seconds = 0.0
         self.lock = threading.Lock()
         self.requested = RequestedSettings()
 
@@ -77,6 +78,7 @@ class Moto:
         raise RuntimeError(f"{self.program} did not start")
 
     def request(self, method: str, path: str, body: bytes, headers: dict[str, str]) -> Response:
+        time.sleep(self.latency_seconds)
         # Moto is not thread-safe: a listing fails if another request adds an object meanwhile.
         with self.lock:
             if self.process is None:

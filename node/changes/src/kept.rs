@@ -232,6 +232,7 @@ fn digest(received: &ReceivedSubmission) -> blake3::Hash {
     if let Some(settings) = &mut header.configuration {
         (settings.color, settings.terraform_json) = (false, false);
         settings.extra_documents.clear();
+        settings.allows_partial_json = false;
     }
     let mut hasher = blake3::Hasher::new();
     add(&mut hasher, &header.encode_to_vec());

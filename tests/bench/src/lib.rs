@@ -30,5 +30,6 @@ pub mod table;
 pub mod teams;
 mod testbed;
 mod usage;
+pub mod workflows;
 
 pub use testbed::interrupt;

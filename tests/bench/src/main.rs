@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anneal_bench::{
     beside, browser, calls, compare, curves, dependencies, groups, heat, idle, interrupt, modules,
-    openstack, patch, profile, reaction, restart, secure, table, teams,
+    openstack, patch, profile, reaction, restart, secure, table, teams, workflows,
 };
 use anneal_tests::interrupted;
 use clap::{Parser, Subcommand};
@@ -40,6 +40,8 @@ enum Command {
     Groups(groups::Flags),
     /// Compare changing one module's input in a large and a small Terraform configuration
     Modules(modules::Flags),
+    /// Compare a saved plan, a review and an edit beside a `for_each` in a large and a small configuration
+    Workflows(workflows::Flags),
     /// Measure the slowest log entry while stacks of each shape are created, changed and deleted
     Dependencies(dependencies::Flags),
     /// Measure recovery time after members are killed or restarted
@@ -80,6 +82,7 @@ fn run(cli: Cli) -> Result<(), String> {
         Command::Patch(flags) => patch::run(&flags),
         Command::Groups(flags) => groups::run(&flags),
         Command::Modules(flags) => modules::run(&flags),
+        Command::Workflows(flags) => workflows::run(&flags),
         Command::Dependencies(flags) => dependencies::run(&flags),
         Command::Restart(flags) => restart::run(&flags),
         Command::Secure(flags) => secure::run(&flags),

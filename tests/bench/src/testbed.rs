@@ -157,6 +157,11 @@ impl Testbed {
         self.timed(&[args, &[&wait]].concat())
     }
 
+    /// Runs a CLI command and returns its standard output.
+    pub(super) fn text(&self, args: &[&str]) -> Result<String, String> {
+        Ok(self.run(&self.anneal, args)?.out)
+    }
+
     pub(super) fn json(&self, args: &[&str]) -> Result<Value, String> {
         self.run_json(&self.anneal, args)
     }

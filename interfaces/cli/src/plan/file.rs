@@ -284,7 +284,9 @@ impl SavedPlan {
     ) -> Self {
         let mut header = request.header.clone();
         // Applying renders nothing, and a request for the JSON form would force a full plan.
-        (header.configuration.iter_mut()).for_each(|settings| settings.extra_documents.clear());
+        if let Some(settings) = &mut header.configuration {
+            (settings.extra_documents, settings.allows_partial_json) = (Vec::new(), false);
+        }
         header.downstream = None;
         // A plan in Terraform's JSON format contains secrets, and `anneal apply FILE` would print
         // them. Save a one-line summary as the plan's text instead.

@@ -1,14 +1,17 @@
-//! Prints a saved plan or the plan of a review. Both hold the forms that were rendered when the plan
-//! was computed, so what is printed is exactly what an apply would do.
+//! Prints a saved plan or the plan of a review. What is printed is exactly what an apply would do:
+//! it was rendered when the plan was computed, or comes from a repetition that matched the plan.
 
 use std::path::Path;
 
 use anneal_client::v1;
+use bytes::Bytes;
 
 use super::directory::print::write_text;
-use super::{file, readers};
+use super::file::{self, SavedPlan};
+use super::readers;
 use crate::client_error::failure;
 use crate::context::{CliContext, Session};
+use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out, review};
 
@@ -16,7 +19,12 @@ const JSON_HINT: &str = "create a new plan; the members must run this release, a
                          contain no infinite number";
 
 /// Prints the saved plan at `path` as text, or else in Terraform's JSON format.
-pub(crate) fn saved(ctx: &CliContext, path: &Path, is_json: bool, has_color: bool) -> Outcome {
+pub(crate) async fn saved(
+    ctx: &CliContext,
+    path: &Path,
+    is_json: bool,
+    has_color: bool,
+) -> Outcome {
     let (saved, name, mut out) = (file::read(path)?, path.display(), Out::new());
     if saved.header.configuration.is_none() {
         let message = format!("{name} is the plan of a template, not of a Terraform configuration");
@@ -24,7 +32,7 @@ pub(crate) fn saved(ctx: &CliContext, path: &Path, is_json: bool, has_color: boo
     } else if !is_json {
         write_text(ctx, &mut out, &saved.text, has_color)?;
     } else if !saved.show_json.is_empty() {
-        out.bytes(&saved.show_json)?;
+        out.bytes(&json(ctx, &saved).await)?;
     } else if saved.configuration().1.record.is_empty() {
         return Err(Failure::with_hint(
             format!(
@@ -43,6 +51,38 @@ pub(crate) fn saved(ctx: &CliContext, path: &Path, is_json: bool, has_color: boo
         &output::readers::render(&request.stack(), &plan.summary),
     )?;
     out.finish()
+}
+
+/// Returns the JSON form of `saved`. If the plan has skipped unchanged blocks, only the cluster can
+/// add their objects, and only until the plan is stale.
+async fn json(ctx: &CliContext, saved: &SavedPlan) -> Bytes {
+    let (request, plan) = saved.configuration();
+    if !plan.summary.is_json_partial {
+        return saved.show_json.clone();
+    }
+    let complete = async {
+        if !ctx.has_endpoints() {
+            return Err("ANNEAL_ENDPOINTS is not set".to_owned());
+        }
+        let session = ctx.open(Purpose::RequestOnly).await;
+        let session = session.map_err(|_| "it is unreachable".to_owned())?;
+        let json = session.client.complete_plan_json(&request, &plan).await;
+        session.close().await;
+        json.map_err(|error| error.to_string())
+    };
+    Box::pin(complete).await.unwrap_or_else(|problem| {
+        warn_about_partial_json(&problem);
+        saved.show_json.clone()
+    })
+}
+
+fn warn_about_partial_json(problem: &str) {
+    output::note(&format!(
+        "warning: this JSON has every change, but not the unchanged objects that the plan \
+         skipped\n  the cluster cannot add them: {}\n  to keep the complete JSON with a plan, pass \
+         -refresh=true to `plan`",
+        output::text::one_line(problem)
+    ));
 }
 
 /// Prints the plan of the open review `id` as text, or else in Terraform's JSON format.
@@ -73,6 +113,9 @@ pub(crate) async fn review(
         );
         return Err(Failure::with_hint(message, JSON_HINT));
     } else {
+        if !details.json_problem.is_empty() {
+            warn_about_partial_json(&details.json_problem);
+        }
         out.bytes(&details.terraform_json)?;
         readers::note(&mut out, &review::readers(&details))?;
     }

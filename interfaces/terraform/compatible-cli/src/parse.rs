@@ -99,7 +99,7 @@ pub fn parse(
         return Ok(invocation);
     }
     common_flags(&mut flags, &mut invocation)?;
-    invocation.command = command(&mut flags, invocation.mode)?;
+    invocation.command = command(&mut flags, invocation.mode, environment)?;
     flags.finish().map(|()| invocation)
 }
 
@@ -188,7 +188,7 @@ fn common_flags(flags: &mut Flags, invocation: &mut Invocation) -> Outcome {
     Ok(())
 }
 
-fn command(flags: &mut Flags, mode: Mode) -> Outcome<Command> {
+fn command(flags: &mut Flags, mode: Mode, environment: Environment<'_>) -> Outcome<Command> {
     Ok(match flags.command.as_str() {
         "init" => Command::Init(change::init(flags)?),
         "validate" => {
@@ -196,8 +196,8 @@ fn command(flags: &mut Flags, mode: Mode) -> Outcome<Command> {
             flags.operands.retain(|directory| directory != ".");
             Command::Validate
         }
-        "plan" => Command::Plan(change::plan(flags)?),
-        "apply" | "destroy" | "refresh" => Command::Apply(change::apply(flags, mode)?),
+        "plan" => Command::Plan(change::plan(flags, environment)?),
+        "apply" | "destroy" | "refresh" => Command::Apply(change::apply(flags, mode, environment)?),
         "output" => Command::Output(output(flags, mode)?),
         "console" => flags.accept_lock().map(|()| Command::Console)?,
         "force-unlock" => Command::ForceUnlock(ForceUnlock {

@@ -23,9 +23,6 @@ pub struct InstanceRecord {
     /// attribute, `0` for a list index, or `["key"]` for a map key.
     pub sensitive: Vec<Vec<Json>>,
     pub create_before_destroy: bool,
-    /// The file that declares the resource.
-    pub file: String,
-    pub line: usize,
 }
 
 impl InstanceRecord {
@@ -46,18 +43,18 @@ impl InstanceRecord {
                 .map(|path| path.as_array().cloned())
                 .collect::<Option<_>>()?,
             create_before_destroy: json["create_before_destroy"].as_bool()?,
-            file: string(&json["file"])?,
-            line: json["line"].as_u64()?.try_into().ok()?,
         })
     }
 
     /// Serializes the record as JSON, for storage in the resource's `Fragment`.
     pub fn to_text(&self) -> String {
+        // Release 0.3.0 requires `file` and `line`, but does not use them. With a real position, a new
+        // line at the top of a file would rewrite every resource below it.
         let json = json!({
             "create_before_destroy": self.create_before_destroy,
             "dependencies": self.dependencies,
-            "file": self.file,
-            "line": self.line,
+            "file": "",
+            "line": 0,
             "provider": self.provider,
             "sensitive": self.sensitive,
         });

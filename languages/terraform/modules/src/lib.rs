@@ -17,7 +17,7 @@ mod newer;
 mod version;
 
 pub use config::{Config, ModuleNode, ResolvedProvider};
-pub use decode::{decode_module, select_files};
+pub use decode::{decode_module, is_override, select_files};
 pub use inputs::{InputSource, InputValue, InputValues, resolve_inputs};
 pub use load::{
     Loaded, MAX_MODULE_DEPTH, MAX_MODULES, MemoryLoader, ModuleLoader, ModuleLocation,

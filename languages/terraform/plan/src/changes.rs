@@ -12,7 +12,7 @@ use anneal_tf_value::{Path, Value};
 
 use crate::builtin::mark_outputs;
 use crate::coverage::{Coverage, DeferralReason, keep_dependencies};
-use crate::interior::{Interior, Omitted};
+use crate::interior::{Interiors, Omitted, Part};
 use crate::providers::ProviderInstance;
 use crate::state::State;
 
@@ -80,14 +80,14 @@ pub struct PlannedChanges {
     pub is_refresh_only: bool,
     /// Set by the caller if the prior state is a state file, whose objects the apply imports.
     pub imports_state: bool,
-    /// The part of each module that an incremental plan can skip. Empty unless
+    /// What an incremental plan can skip. Empty unless
     /// [`Options::omitted`](crate::Options::omitted) is set.
-    pub interiors: BTreeMap<ModulePath, Interior>,
+    pub interiors: Interiors,
     /// The interiors that the plan skipped. No other field lists their instances.
     pub omitted: Arc<Omitted>,
-    /// The skipped module instances from which an expression has read an unmarked copy of a secret.
-    /// Masking the copy requires its origin, so the caller must plan again with these instances.
-    pub omitted_copies: BTreeSet<ModuleInstance>,
+    /// The skipped parts from which an expression has read an unmarked copy of a secret.
+    /// Masking the copy requires its origin, so the caller must plan again with these parts.
+    pub omitted_copies: BTreeSet<Part>,
 }
 
 /// An object that an earlier apply has replaced, but not yet deleted.

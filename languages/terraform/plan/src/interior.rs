@@ -1,9 +1,13 @@
 //! Defines which parts of a configuration an incremental plan can skip.
 //!
-//! The *interior* of a child module is a subset of its managed resources, locals and outputs.
-//! Evaluating them uses no provider functions, time or randomness, and only files with fixed paths.
-//! The interior's plan therefore depends only on its source code, these files, its inputs and its
-//! stored objects.
+//! An *interior* is a set of managed resources, locals and outputs in one module. Evaluating them
+//! uses no provider functions, time or randomness, and only files with fixed paths. The interior's
+//! plan therefore depends only on its source code, these files, its inputs and its stored objects.
+//!
+//! In the root module, each large block with `count` or `for_each` has an interior, which includes
+//! the locals that only interiors read. Blocks that read each other, or share such a local, share
+//! their interior. A child module has a single interior, because a record for each block of each
+//! module instance would cost more than it saves.
 //!
 //! If an expression outside a skipped interior reads one of its resources, as an output does, the
 //! plan reads the stored object on demand. If every skipped interior turns out to have the inputs
@@ -15,25 +19,45 @@ use std::fmt;
 use std::sync::Arc;
 
 use anneal_tf_modules::address::{
-    ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, Name, ProviderConfigAddress,
-    ResourceAddress,
+    ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ModulePath, Name,
+    ProviderConfigAddress, ResourceAddress,
 };
-use anneal_tf_syntax::{StepKind, Traversal};
+use anneal_tf_syntax::{Span, StepKind, Traversal};
 use anneal_tf_value::{Marks, Path, Type, Value};
 
-/// Specifies what an incremental plan skips: the interior of each listed module instance.
+/// The stored objects that a plan loads or skips together.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Part {
+    /// A block of the root module.
+    Block(ResourceAddress),
+    /// The interior of a child module's instance.
+    Module(ModuleInstance),
+}
+
+impl Part {
+    /// Returns the part that would hold the objects of `resource` in `module`.
+    pub fn of(module: &ModuleInstance, resource: &ResourceAddress) -> Self {
+        if module.is_root() {
+            Self::Block(resource.clone())
+        } else {
+            Self::Module(module.clone())
+        }
+    }
+}
+
+/// Specifies what an incremental plan skips: each interior that has one of the listed parts.
 ///
 /// Skipped blocks are not evaluated, and their objects are absent from the prior state. After
 /// planning, the caller must verify that everything skipped is unchanged, or else discard the plan.
 #[derive(Clone, Debug, Default)]
 pub struct Omitted {
-    /// The number of skipped resource instances in each module instance.
-    pub modules: BTreeMap<ModuleInstance, usize>,
+    /// The number of skipped resource instances in each part.
+    pub parts: BTreeMap<Part, usize>,
     /// The resource blocks for which the plan skips at least one existing object.
     pub blocks: BTreeSet<ConfigResource>,
     /// Number of existing resource instances that the incremental plan skips.
     pub instances: usize,
-    /// `None` if `modules` is empty.
+    /// `None` if `parts` is empty.
     pub state: Option<Arc<dyn OmittedState>>,
 }
 
@@ -78,6 +102,11 @@ pub struct SelectedAttribute<'a> {
 }
 
 impl Omitted {
+    /// Returns whether the part that would hold the objects of `resource` is skipped.
+    pub fn has_part_of(&self, module: &ModuleInstance, resource: &ResourceAddress) -> bool {
+        !self.parts.is_empty() && self.parts.contains_key(&Part::of(module, resource))
+    }
+
     /// Returns the skipped instances of `resource` in the order of their keys.
     pub fn instances_of(
         &self,
@@ -118,10 +147,57 @@ impl Omitted {
     }
 }
 
-/// The resources, locals and outputs of a child module that an incremental plan can skip if they
-/// are unchanged. Contains at least one resource. See the module documentation.
+/// The interiors of a configuration.
 #[derive(Clone, Debug, Default)]
+pub struct Interiors {
+    all: Vec<Interior>,
+    /// The position in `all` of each block's interior.
+    positions: BTreeMap<ConfigResource, usize>,
+}
+
+impl Interiors {
+    pub(crate) fn push(&mut self, interior: Interior) {
+        for resource in interior.blocks.keys().cloned() {
+            let module = interior.module.clone();
+            (self.positions).insert(ConfigResource { module, resource }, self.all.len());
+        }
+        self.all.push(interior);
+    }
+
+    pub fn all(&self) -> &[Interior] {
+        &self.all
+    }
+
+    pub fn of(&self, block: &ConfigResource) -> Option<&Interior> {
+        Some(&self.all[*self.positions.get(block)?])
+    }
+
+    /// Returns the [key](Interior::key) of the interior to which `part` belongs, or `None` for a
+    /// block that is in no interior.
+    pub fn key(&self, part: Part) -> Option<Part> {
+        let Part::Block(resource) = part else {
+            return Some(part);
+        };
+        let root = ModuleInstance::root();
+        let module = root.path();
+        self.of(&ConfigResource { module, resource })?.key(&root)
+    }
+
+    /// Like [`Self::key`], for the part that would hold the object at `address`.
+    pub fn key_of(&self, address: &InstanceAddress) -> Option<Part> {
+        self.key(Part::of(&address.module, &address.resource))
+    }
+}
+
+/// The resources, locals and outputs that an incremental plan can skip together if they are
+/// unchanged. Contains at least one resource. See the module documentation.
+#[derive(Clone, Debug)]
 pub struct Interior {
+    pub module: ModulePath,
+    /// Source code that includes everything in the interior.
+    pub source: Vec<Span>,
+    /// The `module` blocks on which the interior depends.
+    pub calls: BTreeSet<Name>,
     /// Maps each skippable resource block to its provider configuration.
     pub blocks: BTreeMap<ResourceAddress, ProviderConfigAddress>,
     /// The text of each template that the interior renders, and the result of each of its other
@@ -132,9 +208,23 @@ pub struct Interior {
     pub inputs: Vec<(ModuleInstance, Vec<Input>)>,
 }
 
-/// A value that a module's skippable blocks (its `Interior`) use but do not define, such as a
-/// module variable. An incremental plan may skip those blocks only if all their inputs are
-/// unchanged.
+impl Interior {
+    /// Identifies the interior in one instance of its module, by its first part.
+    pub fn key(&self, module: &ModuleInstance) -> Option<Part> {
+        Some(Part::of(module, self.blocks.keys().next()?))
+    }
+
+    /// Returns the number of resource instances in `module`, if the plan skips the interior there.
+    pub fn omitted_count(&self, module: &ModuleInstance, omitted: &Omitted) -> Option<usize> {
+        let parts = if module.is_root() { usize::MAX } else { 1 };
+        let blocks = self.blocks.keys().take(parts);
+        let counts = blocks.filter_map(|resource| omitted.parts.get(&Part::of(module, resource)));
+        counts.copied().reduce(|sum, count| sum + count)
+    }
+}
+
+/// A value that an [`Interior`] uses but does not define, such as a variable. An incremental plan
+/// may skip the interior only if all its inputs are unchanged.
 #[derive(Clone, Debug)]
 pub struct Input {
     /// The module instance that declares the input value. Usually this is the instance that reads

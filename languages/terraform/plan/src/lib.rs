@@ -37,7 +37,9 @@ pub use changes::{
 };
 pub use copies::sensitive_strings;
 pub use coverage::{Coverage, DeferralReason};
-pub use interior::{Input, InputName, Interior, Omitted, OmittedState, SelectedAttribute};
+pub use interior::{
+    Input, InputName, Interior, Interiors, Omitted, OmittedState, Part, SelectedAttribute,
+};
 pub use late::{LateError, LateRequest, LateTarget};
 pub use moves::Refactorings;
 pub use options::{AppliedConfigs, ConfiguredInstance, Context, Options};

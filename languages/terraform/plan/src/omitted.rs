@@ -12,33 +12,33 @@ use anneal_tf_value::Value;
 use crate::copies::has_string;
 use crate::expansion::collect;
 use crate::graph::{NodeId, ResourceNode};
-use crate::interior::Omitted;
+use crate::interior::{Omitted, Part};
 
 /// Reads no more of the stored objects than the references need.
 #[derive(Default)]
 pub(crate) struct OmittedValues {
     omitted: Arc<Omitted>,
-    /// Whether each node belongs to the interior of its module.
-    is_interior: Vec<bool>,
+    /// Whether each node is skipped in the module instances that skip anything.
+    is_skippable: Vec<bool>,
     /// The values of the resources that have been read as a whole.
     whole: RefCell<BTreeMap<(NodeId, ModuleInstance), Value>>,
     /// See [`Plan::omitted_copies`](crate::Plan::omitted_copies).
-    pub(crate) copies: RefCell<BTreeSet<ModuleInstance>>,
+    pub(crate) copies: RefCell<BTreeSet<Part>>,
     /// Whether a read has failed. The plan must then fail too.
     pub(crate) has_failed: Cell<bool>,
 }
 
 impl OmittedValues {
-    pub(crate) fn new(omitted: Arc<Omitted>, is_interior: Vec<bool>) -> Self {
+    pub(crate) fn new(omitted: Arc<Omitted>, is_skippable: Vec<bool>) -> Self {
         Self {
             omitted,
-            is_interior,
+            is_skippable,
             ..Self::default()
         }
     }
 
-    pub(crate) fn is_interior(&self, id: NodeId) -> bool {
-        self.is_interior.get(id) == Some(&true)
+    pub(crate) fn is_skippable(&self, id: NodeId) -> bool {
+        self.is_skippable.get(id) == Some(&true)
     }
 
     /// Resolves `traversal`, whose first `consumed` steps name the resource `node`. The value is
@@ -78,18 +78,27 @@ impl OmittedValues {
             let object = resource_type.mark(&object, &object.mark_paths(selected.marks));
             value = (object.get(selected.attribute)?.clone()).with_marks(object.marks());
         }
-        self.note_copy(module, &selected.name, selected.attribute, &value);
+        self.note_copy((module, node), &selected.name, selected.attribute, &value);
         let consumed = selected.consumed;
         Some(Resolved { value, consumed })
     }
 
-    /// Records `module` if `value`, an attribute of its resource `name`, is an unmarked secret.
-    fn note_copy(&self, module: &ModuleInstance, name: &str, attribute: &str, value: &Value) {
+    /// Records the part of `node` if `value`, an attribute of its resource `name`, is an unmarked
+    /// secret.
+    fn note_copy(
+        &self,
+        (module, node): (&ModuleInstance, &ResourceNode<'_>),
+        name: &str,
+        attribute: &str,
+        value: &Value,
+    ) {
         if !value.contains_marks()
             && has_string(value, &|text| !text.is_empty())
             && (self.omitted.state.as_ref()).is_some_and(|state| state.is_secret(name, attribute))
         {
-            self.copies.borrow_mut().insert(module.clone());
+            self.copies
+                .borrow_mut()
+                .insert(Part::of(module, &node.block.address));
         }
     }
 
@@ -105,7 +114,7 @@ impl OmittedValues {
         let marked = object.mark_paths(state.marks(name)?);
         let object = resource_type.mark(&object, &marked);
         for (attribute, value) in object.entries().iter() {
-            self.note_copy(module, name, attribute, value);
+            self.note_copy((module, node), name, attribute, value);
         }
         Some(object)
     }

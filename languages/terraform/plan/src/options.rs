@@ -51,8 +51,8 @@ pub struct Options {
     /// object needs no provider calls if its configuration is unchanged, and no refresh before a
     /// deletion.
     pub applied: Option<Arc<dyn AppliedConfigs>>,
-    /// If set, enables incremental planning, and lists the module instances that the caller expects
-    /// to be unchanged. The plan skips the [interior](crate::Interior) of those instances, and
+    /// If set, enables incremental planning, and lists the parts that the caller expects
+    /// to be unchanged. The plan skips the [interiors](crate::Interior) of those parts, and
     /// fills in [`Plan::interiors`](crate::Plan::interiors). Cannot be combined with `targets` or
     /// `destroy`. With `replace`, the list must be empty.
     pub omitted: Option<Arc<Omitted>>,

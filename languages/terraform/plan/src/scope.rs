@@ -35,8 +35,7 @@ pub(crate) struct ExpandedModule {
     /// parent.
     pub(crate) parent: Site,
     pub(crate) item: Item,
-    /// Set if an incremental plan assumes that this module instance is unchanged, and skips its
-    /// interior. See `crate::interior`.
+    /// Set if an incremental plan skips the skippable nodes here. See `crate::interior`.
     pub(crate) is_omitted: bool,
 }
 
@@ -66,7 +65,7 @@ impl Values {
             address: ModuleInstance::root(),
             parent: Site::ROOT,
             item: Item::default(),
-            is_omitted: false,
+            is_omitted: true,
         });
         Self {
             instances,
@@ -205,7 +204,7 @@ impl Scope for InstanceScope<'_> {
             Referent::Node(id) => {
                 let (module, omitted) = (self.values.module(self.site), &self.values.omitted);
                 if module.is_omitted
-                    && omitted.is_interior(id)
+                    && omitted.is_skippable(id)
                     && let Some(node) = self.graph.nodes[id].resource()
                 {
                     return Ok(omitted.resolve((id, node), &module.address, traversal, consumed));

@@ -27,9 +27,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use serde_json::Value;
 
-use super::{
-    InstanceAction, ModuleRecords, OmittedModules, PlannedInstance, StoredStack, ownership,
-};
+use super::{InstanceAction, ModuleRecords, OmittedParts, PlannedInstance, StoredStack, ownership};
 
 /// Compares a compiled Terraform configuration with the stored stack, and builds the `Difference`
 /// between them.
@@ -136,11 +134,11 @@ impl Declarer<'_> {
     }
 
     /// Computes the difference for an incremental plan. Compares `declared` only with the resources
-    /// that were loaded into `stack`, so that skipped modules do not appear to be removed.
+    /// that were loaded into `stack`, so that skipped parts do not appear to be removed.
     fn for_partial_stack(
         &self,
         (current, stack): (&CurrentStack, &StoredStack),
-        omitted: &OmittedModules,
+        omitted: &OmittedParts,
         mut declared: StackDeclaration,
         names: &HashSet<Text>,
     ) -> Difference {

@@ -1,7 +1,7 @@
-//! Speeds up the plan of a Terraform configuration by skipping module instances that are known to
-//! be unchanged.
+//! Speeds up the plan of a Terraform configuration by skipping the blocks and module instances that
+//! are known to be unchanged.
 //!
-//! The first attempt skips every module instance that may be unchanged. If the
+//! The first attempt skips every part that may be unchanged. If the
 //! `ConfigurationPlanner` turns out to need some of them, it returns their names, and the next
 //! attempt includes them. Any error is logged, and causes a fallback to a full plan.
 
@@ -17,12 +17,12 @@ use anneal_statemachine::{
 use serde_json::Value as Json;
 
 use super::{
-    Attempt, Incremental, IncrementalPlans, OmittedModules, Purpose, Retry, StoredStack,
+    Attempt, Incremental, IncrementalPlans, OmittedParts, Purpose, Retry, StoredStack,
     actions::has_permits,
     prepare::{ConfigurationSources, Job, PreparedConfiguration},
 };
 
-/// Maximum number of attempts at an incremental plan. The first attempt finds the modules whose
+/// Maximum number of attempts at an incremental plan. The first attempt finds the parts whose
 /// inputs have changed, and each further attempt those that use a changed output of the previous
 /// ones. Ordering deletions can take a few more.
 const MAX_ATTEMPTS: usize = 10;
@@ -56,7 +56,7 @@ impl ConfigurationSources<'_> {
             None => self.plan_fully(&job, Some(incremental))?,
         };
         let read = stack.instances.len();
-        let omitted = stack.omitted.as_ref().map_or(0, OmittedModules::instances);
+        let omitted = stack.omitted.as_ref().map_or(0, OmittedParts::instances);
         tracing::debug!(stack = %received.header.name, read, omitted, "planned a configuration");
         Ok(prepared)
     }
@@ -82,9 +82,9 @@ impl ConfigurationSources<'_> {
         })
     }
 
-    /// Returns the modules that the first attempt skips, and the number of instances that an
+    /// Returns the parts that the first attempt skips, and the number of instances that an
     /// attempt must skip to be worthwhile. Returns `None` if the job needs a full plan.
-    fn candidates(&self, job: &Job<'_>) -> Option<(OmittedModules, usize)> {
+    fn candidates(&self, job: &Job<'_>) -> Option<(OmittedParts, usize)> {
         let (header, current) = (&job.received.header, job.base.as_ref()?);
         let settings = header.configuration.as_ref()?;
         let size = (self.replica).read(|it| Some(it.stack(current.id)?.counts.total() as usize))?;
@@ -94,17 +94,18 @@ impl ConfigurationSources<'_> {
         };
         // Terraform's JSON plan also lists the unchanged instances.
         let show_json = i32::from(v1::plan_document::Kind::ShowJson);
-        let is_json = settings.terraform_json || settings.extra_documents.contains(&show_json);
+        let is_json = settings.terraform_json
+            || (settings.extra_documents.contains(&show_json) && !settings.allows_partial_json);
         let is_eligible = !(header.refresh || is_json)
             && header.replace.is_empty()
-            && job.observed_ms.is_some()
+            && (job.observed_ms.is_some() || settings.skip_refresh)
             && size >= minimum
             && self.replica.is_converged(current.id);
-        let omitted = is_eligible.then(|| OmittedModules::find(self.replica, current))?;
-        Some((or_full_plan(job, "list the modules", omitted)??, minimum))
+        let omitted = is_eligible.then(|| OmittedParts::find(self.replica, current))?;
+        Some((or_full_plan(job, "list the parts", omitted)??, minimum))
     }
 
-    /// Plans the job while skipping unchanged modules. Returns `None` if a full plan is required.
+    /// Plans the job while skipping unchanged parts. Returns `None` if a full plan is required.
     fn plan_incrementally(
         &self,
         job: &Job<'_>,
@@ -155,13 +156,13 @@ impl ConfigurationSources<'_> {
         Ok((prepared.complete()?, stack.unwrap_or_default()))
     }
 
-    /// Stops skipping the modules on which the partially loaded `stack` depends, because the order
-    /// of deletions follows these dependencies. Returns whether there were any such modules, or
+    /// Stops skipping the parts on which the partially loaded `stack` depends, because the order
+    /// of deletions follows these dependencies. Returns whether there were any such parts, or
     /// `None` if a missing dependency is not in `omitted`.
     fn include_dependencies(
         &self,
         stack: &StoredStack,
-        omitted: &mut OmittedModules,
+        omitted: &mut OmittedParts,
     ) -> Option<bool> {
         let read: HashSet<u64> = stack.instances.iter().map(|stored| stored.id).collect();
         let mut prefixes = BTreeSet::new();
@@ -171,7 +172,7 @@ impl ConfigurationSources<'_> {
                 let required = rows.flat_map(|instance| instance.row.requires.iter());
                 for id in required.filter(|id| !read.contains(&id.0)) {
                     let resource = state.resource(state.instance(*id)?.row.resource)?;
-                    prefixes.insert(omitted.module_of(resource.name)?.prefix.clone());
+                    prefixes.insert(omitted.part_of(resource.name)?.prefix.clone());
                 }
                 Some(())
             })?;
@@ -197,6 +198,7 @@ impl ConfigurationSources<'_> {
         let (full, _) = full.map_err(|error| mismatch(&format!("results ({error})")))?;
         let summary = |it: &PreparedConfiguration| v1::PreviewSummary {
             plan_id: String::new(),
+            is_json_partial: false,
             ..it.plan.summary.clone()
         };
         let part = if fast.plan.document != full.plan.document

@@ -15,7 +15,7 @@ use anneal_proto::v1;
 use anneal_provider_core::{ObjectState, Sandbox, Seals, Values};
 use bytes::Bytes;
 
-use super::{DirectoryStore, ModuleRecords, OmittedModules, PlannedHome};
+use super::{DirectoryStore, ModuleRecords, OmittedParts, PlannedHome};
 
 /// Plans and compiles Terraform configurations.
 pub trait ConfigurationPlanner: Send + Sync {
@@ -105,7 +105,7 @@ pub struct ConfigurationRequest<'a> {
     pub repeats: Option<&'a [u8]>,
 }
 
-/// Whether a member's plans omit unchanged modules.
+/// Whether a member's plans omit unchanged blocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum IncrementalPlans {
     #[default]
@@ -178,7 +178,7 @@ pub struct StoredStack {
     /// drift repairs.
     pub is_applying: bool,
     /// The resources that an incremental plan skips, and that `declared` and `instances` leave out.
-    pub omitted: Option<OmittedModules>,
+    pub omitted: Option<OmittedParts>,
     /// The [`ConfigurationPlan::modules`] of the last apply.
     pub modules: Option<ModuleRecords>,
     /// When drift detection last read all objects, in milliseconds since the Unix epoch. `None` if

@@ -8,7 +8,7 @@
 //! feature level 2.
 //!
 //! `host` chooses where to plan: a stack with a working directory is planned on its home.
-//! `directory` gives access to that directory's stored files. `incremental` and `omitted` let plans of large stacks skip unchanged modules.
+//! `directory` gives access to that directory's stored files. `incremental` and `omitted` let plans of large stacks skip unchanged blocks.
 //! `reuse` lets an apply commit the change that its preview prepared. `run` decides about
 //! the credentials that a run passes. `source` stores the source of a stack that reads others.
 
@@ -52,7 +52,7 @@ pub use interface::{
     Incremental, IncrementalPlans, InstanceAction, PlannedEdit, PlannedInstance, Purpose,
     RecordedDrift, RefreshedInstance, Retry, StorableSource, StoredInstance, StoredStack,
 };
-pub use omitted::{ModuleShape, OmittedModules, ResourceKind, StoredModule, StoredResource};
+pub use omitted::{OmittedParts, PartShape, ResourceKind, StoredPart, StoredResource};
 pub(crate) use prepare::{ConfigurationChange, ConfigurationSources};
 pub use run::{RunPhase, RunRecord};
 pub use stacks::StoredStacks;

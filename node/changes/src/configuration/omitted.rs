@@ -1,8 +1,8 @@
-//! Finds the Terraform module instances that a plan need not load, and reads their objects on
+//! Finds the parts of a Terraform stack that a plan need not load, and reads their objects on
 //! demand.
 //!
 //! Each apply stores [`ModuleRecords`] in the stack's head. They list the blocks that can be
-//! skipped, and hold digests of what each module instance was compiled from. The
+//! skipped, and hold digests of what each part was compiled from. The
 //! [`ConfigurationPlanner`](super::ConfigurationPlanner) compares those digests. This module checks
 //! the other half: that every resource still has the definition of that apply, and a matching
 //! object. That check reads only the rows in memory.
@@ -23,17 +23,17 @@ use anneal_statemachine::{
 use anneal_store::replica::{Replica, RowReader};
 use bytes::Bytes;
 
-use self::listing::{Listing, split_name, unkeyed};
-pub use self::listing::{ResourceKind, StoredModule, StoredResource};
+use self::listing::{Listing, prefix_and_stem, unkeyed};
+pub use self::listing::{ResourceKind, StoredPart, StoredResource};
 use super::ModuleRecords;
 
 mod listing;
 
-/// The module instances that an attempt at an incremental plan skips.
+/// The parts that an attempt at an incremental plan skips.
 #[derive(Clone)]
-pub struct OmittedModules {
+pub struct OmittedParts {
     shared: Arc<Shared>,
-    /// Whether each of [`Listing::modules`] is skipped.
+    /// Whether each of [`Listing::parts`] is skipped.
     is_omitted: Vec<bool>,
 }
 
@@ -45,11 +45,11 @@ struct Shared {
     attributes: Mutex<HashMap<InstanceId, Vec<(Text, KnownValue)>>>,
 }
 
-/// The kinds of a module instance's resources, each with the blocks on which it depends.
-pub type ModuleShape = BTreeSet<(usize, String)>;
+/// The kinds of a part's resources, each with the blocks on which it depends.
+pub type PartShape = BTreeSet<(usize, String)>;
 
-impl OmittedModules {
-    /// Returns every module instance whose stored state lets a plan skip it, or `None` if the stack
+impl OmittedParts {
+    /// Returns every part whose stored state lets a plan skip it, or `None` if the stack
     /// has no records.
     pub(super) fn find(
         replica: &Replica,
@@ -62,8 +62,8 @@ impl OmittedModules {
         };
         let listing = Listing::read(replica, current, &records)?;
         Ok(Some(Self {
-            is_omitted: (listing.modules.iter())
-                .map(|module| module.is_unchanged)
+            is_omitted: (listing.parts.iter())
+                .map(|part| part.is_unchanged)
                 .collect(),
             shared: Arc::new(Shared {
                 replica: replica.clone(),
@@ -74,9 +74,9 @@ impl OmittedModules {
         }))
     }
 
-    pub fn modules(&self) -> impl Iterator<Item = &StoredModule> {
-        let all = self.shared.listing.modules.iter().zip(&self.is_omitted);
-        all.filter_map(|(module, is_omitted)| is_omitted.then_some(module))
+    pub fn skipped(&self) -> impl Iterator<Item = &StoredPart> {
+        let all = self.shared.listing.parts.iter().zip(&self.is_omitted);
+        all.filter_map(|(part, is_omitted)| is_omitted.then_some(part))
     }
 
     /// Returns the table to which [`StoredResource::kind`] refers.
@@ -84,15 +84,15 @@ impl OmittedModules {
         &self.shared.listing.kinds
     }
 
-    /// Returns the skipped module instance in which a resource named `name` would be.
-    pub fn module_of(&self, name: &str) -> Option<&StoredModule> {
+    /// Returns the skipped part in which a resource named `name` would be.
+    pub fn part_of(&self, name: &str) -> Option<&StoredPart> {
         let listing = &self.shared.listing;
-        let position = *listing.by_prefix.get(split_name(name).0)?;
-        self.is_omitted[position].then(|| &listing.modules[position])
+        let position = *listing.by_prefix.get(prefix_and_stem(name).0)?;
+        self.is_omitted[position].then(|| &listing.parts[position])
     }
 
     pub fn resource(&self, name: &str) -> Option<&StoredResource> {
-        let resources = &self.module_of(name)?.resources;
+        let resources = &self.part_of(name)?.resources;
         let position = resources.binary_search_by(|resource| (*resource.name).cmp(name));
         Some(&resources[position.ok()?])
     }
@@ -132,13 +132,13 @@ impl OmittedModules {
         self.shared.rows.newest().private(id).ok()?
     }
 
-    /// Returns the skipped module instances in which an object has one of `ids` as its `id`.
-    pub fn with_ids(&self, ids: &[&str]) -> Vec<&StoredModule> {
+    /// Returns the skipped parts in which an object has one of `ids` as its `id`.
+    pub fn with_ids(&self, ids: &[&str]) -> Vec<&StoredPart> {
         let digests = ids.iter().map(|id| value_digest(&canonical(&(*id).into())));
         let digests = BTreeSet::from_iter(digests);
-        let has_id = |module: &&StoredModule| {
+        let has_id = |part: &&StoredPart| {
             self.shared.replica.read(|state| {
-                let ids = module.resources.iter().map(|resource| resource.instance);
+                let ids = part.resources.iter().map(|resource| resource.instance);
                 let mut outputs = (ids.filter_map(|id| state.instance(id)))
                     .flat_map(|instance| &instance.row.outputs);
                 outputs.any(|output| {
@@ -146,15 +146,15 @@ impl OmittedModules {
                 })
             })
         };
-        let modules = self.modules().filter(|_| !ids.is_empty());
-        modules.filter(has_id).collect()
+        let parts = self.skipped().filter(|_| !ids.is_empty());
+        parts.filter(has_id).collect()
     }
 
-    /// Module instances of equal shape contribute the same edges to the order of deletions.
-    pub fn shape(&self, module: &StoredModule) -> ModuleShape {
+    /// Parts of equal shape contribute the same edges to the order of deletions.
+    pub fn shape(&self, part: &StoredPart) -> PartShape {
         self.shared.replica.read(|state| {
-            let mut shape = ModuleShape::new();
-            for resource in &module.resources {
+            let mut shape = PartShape::new();
+            for resource in &part.resources {
                 let instance = state.instance(resource.instance);
                 let required = instance.iter().flat_map(|view| view.row.requires.iter());
                 let names = required.filter_map(|id| {
@@ -170,15 +170,15 @@ impl OmittedModules {
 
     /// Returns the barriers that skipped resources wait for. A plan does not compile them again.
     pub fn barriers(&self) -> BTreeSet<&str> {
-        let names = self.modules().flat_map(|module| &module.barriers);
+        let names = self.skipped().flat_map(|part| &part.barriers);
         names.map(|name| &**name).collect()
     }
 
     pub(super) fn instances(&self) -> usize {
-        self.modules().map(|module| module.resources.len()).sum()
+        self.skipped().map(|part| part.resources.len()).sum()
     }
 
-    /// Stops skipping the module instance with this [`StoredModule::prefix`].
+    /// Stops skipping the part with this [`StoredPart::prefix`].
     pub(super) fn include(&mut self, prefix: &str) {
         if let Some(position) = self.shared.listing.by_prefix.get(prefix) {
             self.is_omitted[*position] = false;
@@ -188,9 +188,9 @@ impl OmittedModules {
     /// Returns the resources that are not skipped, sorted by name.
     pub(super) fn remaining(&self) -> Vec<ResourceId> {
         let listing = &self.shared.listing;
-        let modules = listing.modules.iter().zip(&self.is_omitted);
-        let included = modules.filter(|(_, is_omitted)| !**is_omitted);
-        let included = included.flat_map(|(module, _)| &module.resources);
+        let parts = listing.parts.iter().zip(&self.is_omitted);
+        let included = parts.filter(|(_, is_omitted)| !**is_omitted);
+        let included = included.flat_map(|(part, _)| &part.resources);
         let others = listing.others.iter().map(|(name, id)| (name, *id));
         let mut all = Vec::from_iter(others.chain(included.map(|row| (&row.name, row.id))));
         all.sort_unstable();
@@ -198,8 +198,8 @@ impl OmittedModules {
     }
 }
 
-impl fmt::Debug for OmittedModules {
+impl fmt::Debug for OmittedParts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("OmittedModules")
+        f.write_str("OmittedParts")
     }
 }

@@ -19,7 +19,7 @@ use anneal_store::replica::Replica;
 
 use super::{
     Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, DirectoryStore,
-    Incremental, IncrementalPlans, InstanceAction, OmittedModules, Purpose, StoredStack,
+    Incremental, IncrementalPlans, InstanceAction, OmittedParts, Purpose, StoredStack,
     actions::{
         ExplicitWork, check_deletions_are_planned, check_retention_is_supported, check_size,
         check_unfinished_deletions_are_targeted, explicit_work,
@@ -151,7 +151,9 @@ impl ConfigurationSources<'_> {
             purpose,
             observed_ms: base.as_ref().and_then(|it| self.observed_ms(it)),
             base,
-            repeats: None,
+            repeats: (settings.is_some_and(|it| it.repeats_plan)
+                && matches!(purpose, Purpose::Preview))
+            .then(|| &received.document.data[..]),
         })
     }
 
@@ -304,12 +306,12 @@ impl ConfigurationSources<'_> {
         })
     }
 
-    /// Reads the stored stack for `job`, without the modules in `omitted`. Returns `None` for a new
+    /// Reads the stored stack for `job`, without the parts in `omitted`. Returns `None` for a new
     /// stack.
     pub(super) fn read_stack(
         &self,
         job: &Job<'_>,
-        omitted: Option<&OmittedModules>,
+        omitted: Option<&OmittedParts>,
     ) -> Result<Option<StoredStack>, SubmitError> {
         let (name, Some(current)) = (&job.received.header.name, &job.base) else {
             return Ok(None);

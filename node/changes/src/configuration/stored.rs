@@ -24,7 +24,7 @@ use anneal_store::{
 };
 
 use super::actions::{has_permits, is_interrupted_removal};
-use super::{OmittedModules, RecordedDrift, StoredInstance, StoredStack};
+use super::{OmittedParts, RecordedDrift, StoredInstance, StoredStack};
 
 /// A partly filled `StoredInstance`, taken from the in-memory state. The digests identify the
 /// definition and source that still have to be read from storage.
@@ -41,7 +41,7 @@ struct ListedInstance {
 pub(super) fn read(
     replica: &Replica,
     current: &CurrentStack,
-    omitted: Option<&OmittedModules>,
+    omitted: Option<&OmittedParts>,
 ) -> Result<StoredStack, SubmitError> {
     let head = current.head.map(|digest| stored_head(replica, digest));
     let head = head.transpose()?.unwrap_or_default();
@@ -64,7 +64,7 @@ pub(super) fn read(
         ..StoredStack::default()
     };
     let cluster_id = &replica.addressee().cluster_id;
-    let remaining = omitted.map(OmittedModules::remaining);
+    let remaining = omitted.map(OmittedParts::remaining);
     let mut pages = remaining.as_ref().map(|ids| ids.chunks(PAGE));
     let (mut after, mut fragments, mut is_done) = (None, BTreeMap::new(), false);
     while !is_done {

@@ -102,10 +102,14 @@ impl Record {
     ) -> Self {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.map_or(0, |elapsed| elapsed.as_secs().cast_signed());
-        let is_observed = request.stack.is_some_and(|it| it.observed_ms.is_some());
+        let settings = request.header.configuration.as_ref();
+        // Without a refresh, the stored objects count as current. A small stack has no records, and
+        // still lets its providers plan every object.
+        let skips_refresh = settings.is_some_and(|it| it.skip_refresh);
+        let is_observed = (request.stack)
+            .is_some_and(|it| it.observed_ms.is_some() || (skips_refresh && it.modules.is_some()));
         // If the working directory was lost, refresh instead of trusting earlier drift checks.
         // Their results may be based on files that no longer exist.
-        let settings = request.header.configuration.as_ref();
         let reads_all = request.header.refresh || settings.is_some_and(|it| it.refresh_only);
         let trusts = is_observed && !is_directory_lost && !reads_all;
         let run = RunRecord {
@@ -324,6 +328,8 @@ pub(crate) fn digest_inputs(
         color: false,
         terraform_json: false,
         extra_documents: Vec::new(),
+        allows_partial_json: false,
+        repeats_plan: false,
         accept_changes: false,
         is_auto_approved: false,
         hides_sensitive_output: false,

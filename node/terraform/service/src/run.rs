@@ -25,7 +25,7 @@ use anneal_changes::configuration::{
 };
 use anneal_changes::submission::SubmitError;
 use anneal_definition::budget;
-use anneal_plan_summary::id_of;
+use anneal_plan_summary::{Stale, id_of};
 use anneal_proto::v1;
 use anneal_provider_core::provider_log::ProviderLog;
 use anneal_terraform::FileAccess;
@@ -117,6 +117,11 @@ impl Run<'_> {
         let is_directory_lost = self.directory.lost_on().is_some();
         let repeated = Record::repeated(self.request);
         let earlier = repeated.as_ref().or(reviewed);
+        // The plan that this plan must equal.
+        let expected = reviewed.or(earlier.filter(|_| self.configuration.repeats_plan));
+        if self.configuration.repeats_plan && expected.is_none() {
+            return Err(SubmitError::from(Stale::Corrupt).into());
+        }
         let mut record = Record::begin(self.request, earlier, is_directory_lost);
         if let Some(progress) = self.progress() {
             record.run.seed = progress.seed.to_vec();
@@ -128,8 +133,8 @@ impl Run<'_> {
         diagnostics.extend(self.check_encryption(&loaded.config)?);
         let lock_file = read_lock_file(&self.files, root).ok();
         record.plan.inputs = record::digest_inputs(self.request, &loaded, lock_file.as_deref());
-        if let Some(reviewed) = reviewed {
-            let checked = record.plan.check_inputs(&reviewed.plan);
+        if let Some(expected) = expected {
+            let checked = record.plan.check_inputs(&expected.plan);
             checked.map_err(SubmitError::from)?;
         }
         let encrypts = loaded.config.root().module.encryption.is_some();
@@ -257,7 +262,7 @@ impl Run<'_> {
             Err(retry) => return Ok(Attempt::Incomplete(retry)),
         };
         if let Some(changes) = &changes {
-            record.set_changes(&plan, &changes.instances, stored, reviewed);
+            record.set_changes(&plan, &changes.instances, stored, expected);
         }
 
         let only_reads = plan.is_refresh_only
@@ -298,9 +303,11 @@ impl Run<'_> {
             document::mask_stored_secrets(&mut plan, stored);
             resources = self.list_resources(&plan, changes.as_ref(), stored)?;
         } else {
+            expected.map_or(Ok(()), |expected| record.check(expected))?;
             let outputs = self.planned_outputs(&session, &plan, changes.as_ref(), &secrets);
             // An apply checks the backend's lock, and hands over the ephemeral values.
-            if !recorder.needs_second_read.get() && publishing.after.is_none() && late.is_none() {
+            let is_checked_again = publishing.after.is_some() || late.is_some();
+            if !(recorder.needs_second_read.get() || is_checked_again || expected.is_some()) {
                 reusable = self.offer_reuse(&session, &host, &record, changes.as_mut());
             }
             let (inputs, mut notes) = (&options.variables, self.notes(&plan));
@@ -531,7 +538,12 @@ impl Run<'_> {
         record: &Record,
         document: Vec<u8>,
     ) -> ConfigurationPlan {
-        let encoded = (changes.is_some() && !self.is_speculative()).then(|| record.encode());
+        let repeated = self
+            .request
+            .repeats
+            .filter(|_| self.configuration.repeats_plan);
+        let encoded = (changes.is_some() && !self.is_speculative())
+            .then(|| repeated.map_or_else(|| record.encode(), <[u8]>::to_vec));
         let plan_id = match self.request.purpose {
             Purpose::Preview => encoded.as_deref().map(id_of),
             Purpose::Apply { record } => Some(id_of(record)),
@@ -549,6 +561,7 @@ impl Run<'_> {
             base_revision: stack.map_or(0, |it| it.revision),
             has_changes: changes_stack || plan.has_changes(),
             refreshed,
+            is_json_partial: self.configuration.allows_partial_json && plan.omitted.instances > 0,
             observed_ms: observed_ms.unwrap_or_default(),
             ..document::counts(plan, &changes.instances)
         };

@@ -8,6 +8,7 @@ mod call_error;
 mod child;
 mod client;
 mod companion;
+mod confirmed_account;
 mod connection;
 mod created;
 mod credential_files;

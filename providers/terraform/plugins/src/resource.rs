@@ -416,14 +416,19 @@ impl Resource<'_> {
         object: &ExistingObject,
     ) -> Result<Applied, Failure> {
         // Read the object before deleting it in two cases: a failed update has left its state
-        // uncertain, or its AWS account must be verified. Ignore a read error, because the delete
-        // may still succeed.
-        let refreshed = if object.unconfirmed.is_some() || object.account().is_some() {
+        // uncertain, or recent deletes have not verified its AWS account. Ignore a read error, because
+        // the delete may still succeed.
+        let account = &self.session.account;
+        let is_unverified = object.account().is_some_and(|own| !account.is(own));
+        let refreshed = if object.unconfirmed.is_some() || is_unverified {
             self.refresh(object).await.ok().flatten()
         } else {
             None
         };
         self.check_account(object, refreshed.as_ref())?;
+        if let Some(found) = refreshed.as_ref().and_then(ExistingObject::account) {
+            account.confirm(found);
+        }
         // After a failed update, delete using the refreshed state, because the update may have
         // changed an attribute that the provider uses to locate the object.
         let refreshed = refreshed.filter(|_| object.unconfirmed.is_some());

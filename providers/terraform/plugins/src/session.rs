@@ -18,6 +18,7 @@ use tokio::sync::OnceCell;
 
 use crate::call_error::CallError;
 use crate::client::Client;
+use crate::confirmed_account::ConfirmedAccount;
 use crate::credential_files;
 use crate::diagnostics::{call_failure, error_summary, format_problems};
 use crate::digest::digest;
@@ -83,6 +84,7 @@ pub(crate) struct Connection {
     sandbox: Option<PluginSandbox>,
     /// Set if the reads of this process's plans may serve the session's actions.
     pub(crate) read_source: Option<ReadSource>,
+    pub(crate) account: ConfirmedAccount,
 }
 
 impl Connection {
@@ -334,6 +336,7 @@ impl Sessions {
                     scope: scope.map(|scope| scope.name),
                     sandbox,
                     read_source,
+                    account: ConfirmedAccount::default(),
                 });
                 if session.scope.is_some() || session.sandbox.is_some() {
                     // The new plugin session may have newer credentials than some cached sessions.

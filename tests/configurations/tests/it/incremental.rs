@@ -1,8 +1,10 @@
-//! Tests for incremental plans, which skip the modules that have not changed.
+//! Tests for incremental plans, which skip the blocks and modules that have not changed.
 //!
 //! In `verify` mode, the member also computes a full plan for each incremental plan, and the
 //! command fails if the two differ.
 
+mod root_blocks;
+mod saved;
 mod secrets;
 mod upgrade;
 
@@ -179,8 +181,12 @@ fn last_omitted(project: &Project) -> usize {
 
 /// Writes the configuration. Bit N of `choices` selects the text for the Nth `«a|b»` marker: 0 for
 /// `a`, and 1 for `b`.
-fn write(project: &Project, mut choices: u64) {
-    for (name, source) in FILES {
+fn write(project: &Project, choices: u64) {
+    write_files(project, &FILES, choices);
+}
+
+fn write_files(project: &Project, files: &[(&str, &str)], mut choices: u64) {
+    for (name, source) in files {
         let mut text = String::new();
         for part in source.split(['«', '»']) {
             text += part.split_once('|').map_or(part, |(first, second)| {
@@ -246,6 +252,7 @@ fn incremental_and_full_plans_agree_over_random_edits() {
             0 | 1 => project.ok(&["plan"]),
             // `--refresh` forces a full plan, which must also record the modules.
             2 => project.ok(&["apply", "--yes", "--refresh"]),
+            3 => saved::plan_and_apply(&project),
             _ => project.apply(),
         };
     }

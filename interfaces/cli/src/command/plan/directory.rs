@@ -77,6 +77,7 @@ impl PlanArgs {
                 ),
             ));
         }
+        let allows_partial_json = ctx.has_endpoints() && change.is_repeatable();
         if let Some(settings) = change
             .request
             .header
@@ -85,6 +86,7 @@ impl PlanArgs {
             .filter(|_| out.is_some())
         {
             settings.extra_documents = vec![Kind::ShowJson.into(), Kind::Messages.into()];
+            settings.allows_partial_json = allows_partial_json;
         }
         change.files.request_with_plans(&mut change.request);
         change.request.header.downstream = self.downstream();

@@ -99,7 +99,7 @@ async fn show(tofu: &Tofu<'_>, shown: Shown, shows_sensitive: bool) -> Outcome {
         return Err(Failure::Usage(problem.into()));
     }
     let has_color = tofu.mode.color && output::is_interactive();
-    show::saved(ctx, &path, is_json, has_color)
+    show::saved(ctx, &path, is_json, has_color).await
 }
 
 fn show_state(

@@ -347,6 +347,12 @@ impl Change {
         failure
     }
 
+    /// Returns whether a saved plan holds every input that repeating the plan needs.
+    pub(crate) fn is_repeatable(&self) -> bool {
+        self.request.credentials.is_none()
+            && (self.storable_variables.iter()).all(|storable| storable.ephemeral.is_empty())
+    }
+
     pub(crate) fn saved(&self, cluster_id: String, plan: &ConfigurationPlan) -> SavedPlan {
         let mut saved = SavedPlan::of_configuration(cluster_id, &self.request, plan);
         saved.unused_state = self.unused_state();

@@ -2,6 +2,7 @@
 
 use anneal_output::exit::{Failure, Outcome};
 
+use super::Environment;
 use super::flags::Flags;
 use crate::Mode;
 use crate::command::{Apply, Init, PlanArguments};
@@ -78,8 +79,21 @@ pub(super) fn stack_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
     Ok(native)
 }
 
+/// Returns the default of `-refresh`. OpenTofu reads every object, whereas Anneal's own default,
+/// `None`, relies on a recent drift check.
+fn default_refresh(environment: Environment<'_>) -> Outcome<Option<bool>> {
+    let setting = environment("ANNEAL_REFRESH").unwrap_or_default();
+    match &*setting.to_string_lossy() {
+        "" | "always" => Ok(Some(true)),
+        "auto" => Ok(None),
+        other => Err(Failure::Usage(format!(
+            "ANNEAL_REFRESH must be `always` or `auto`, not {other:?}"
+        ))),
+    }
+}
+
 /// Reads the flags that `plan` and `apply` share.
-fn planning_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
+fn planning_flags(flags: &mut Flags, environment: Environment<'_>) -> Outcome<Vec<String>> {
     let mut native = stack_flags(flags)?;
     let switches = ["destroy", "refresh-only", "accept-changes", "move-identity"];
     copy_switches(flags, &switches, &mut native)?;
@@ -92,23 +106,22 @@ fn planning_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
     ] {
         copy_values(flags, name, &mut native);
     }
-    // OpenTofu reads every object, whereas Anneal's own default trusts a recent drift check.
-    let refresh = flags.switch("refresh")?.unwrap_or(true);
-    native.push(format!("--refresh={refresh}"));
+    let refresh = flags.switch("refresh")?.or(default_refresh(environment)?);
+    native.extend(refresh.map(|refresh| format!("--refresh={refresh}")));
     copy_optional(flags, "import-state", &mut native);
     copy_optional(flags, "publish-state", &mut native);
     Ok(native)
 }
 
-pub(super) fn plan(flags: &mut Flags) -> Outcome<PlanArguments> {
-    let mut native = planning_flags(flags)?;
+pub(super) fn plan(flags: &mut Flags, environment: Environment<'_>) -> Outcome<PlanArguments> {
+    let mut native = planning_flags(flags, environment)?;
     copy_value(flags, "out", &mut native);
     copy_switches(flags, &["detailed-exitcode", "request-review"], &mut native)?;
     Ok(PlanArguments { native })
 }
 
-pub(super) fn apply(flags: &mut Flags, mode: Mode) -> Outcome<Apply> {
-    let mut native = planning_flags(flags)?;
+pub(super) fn apply(flags: &mut Flags, mode: Mode, environment: Environment<'_>) -> Outcome<Apply> {
+    let mut native = planning_flags(flags, environment)?;
     let mut is_approved = flags.is_set("auto-approve")? | flags.is_set("yes")?;
     let request_review = flags.is_set("request-review")?;
     let (mut saved_plan, mut implied) = (None, None);

@@ -86,3 +86,12 @@ fn arguments_that_would_not_be_honoured_are_refused() {
         assert!(error.contains(expected), "{line}: {error}");
     }
 }
+
+#[test]
+fn setting_leaves_the_refresh_to_drift_checks_unless_a_flag_is_given() {
+    let auto = [("ANNEAL_REFRESH", "auto")];
+    assert_eq!(native("plan", &auto), "");
+    assert_eq!(native("apply -refresh=true", &auto), "--refresh=true");
+    let error = parse_with("plan", &[("ANNEAL_REFRESH", "never")]).unwrap_err();
+    assert!(error.contains("`always` or `auto`"), "{error}");
+}

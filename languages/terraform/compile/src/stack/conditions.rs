@@ -257,7 +257,7 @@ impl<'a> Compiler<'a> {
             !omitted_blocks.is_empty()
                 && !is_auxiliary(name)
                 && InstanceAddress::from_resource_name(name).is_some_and(|address| {
-                    omitted.modules.contains_key(&address.module)
+                    omitted.has_part_of(&address.module, &address.resource)
                         && omitted_blocks.contains(&address.config_resource())
                 })
         };

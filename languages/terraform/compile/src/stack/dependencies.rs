@@ -209,12 +209,12 @@ impl<'a> Dependencies<'a> {
         let plan = self.plan;
         let is_innermost = block.module.names().len() == module.steps().len();
         if !plan.omitted.blocks.contains(block)
-            || (is_innermost && !plan.omitted.modules.contains_key(module))
+            || (is_innermost && !plan.omitted.has_part_of(module, &block.resource))
             || !self.completed.insert(block.clone())
         {
             return;
         }
-        let interior = plan.interiors.get(&block.module);
+        let interior = plan.interiors.of(block);
         let modules = interior.into_iter().flat_map(|interior| &interior.inputs);
         let omitted =
             modules.flat_map(|(module, _)| plan.omitted.instances_of(module, &block.resource));

@@ -65,7 +65,7 @@ impl<'a> Compiler<'a> {
         let address = &change.address;
         let block = self.context.config.resource(&address.config_resource());
         let block = block.ok_or_else(|| not_planned(address))?;
-        let record = self.record(address, block, &change.provider, &change.after);
+        let record = self.record(address, &change.provider, &change.after);
         let protection = self.plan.prevent_destroy.get(&address.abs_resource());
         let is_protected = protection.is_some_and(|value| *value != Some(false));
         let creates_first = record.create_before_destroy;

@@ -1,4 +1,4 @@
-//! Computes the digests with which an incremental plan detects unchanged parts of child modules.
+//! Computes the digests with which an incremental plan detects unchanged parts of a configuration.
 //!
 //! An incremental plan may skip the [`Interior`] of a module instance if two digests are the same
 //! as in the last apply. [`input_digests`] covers what is known before compiling, and
@@ -16,10 +16,8 @@ use anneal_definition::order::dependency_names;
 use anneal_definition::provider::PREFIX;
 use anneal_definition::{CompiledResource, KnownValue, Lookup, budget};
 use anneal_tf_modules::ModuleNode;
-use anneal_tf_modules::address::{
-    AbsResource, ConfigResource, InstanceKey, ModuleInstance, ModulePath,
-};
-use anneal_tf_plan::{Context, Input, InputName, Interior, PlannedChanges, ProviderInstance};
+use anneal_tf_modules::address::{AbsResource, ConfigResource, InstanceKey, ModuleInstance};
+use anneal_tf_plan::{Context, Input, InputName, Interior, Part, PlannedChanges, ProviderInstance};
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::Value;
 use anneal_tf_value::schema::{AttributeKind, Block};
@@ -44,21 +42,18 @@ pub struct CompiledInterior {
 }
 
 /// Hashes the source, the files, the constant inputs and the number of resource instances of each
-/// interior in `plan`. An interior gets no digest if it has no instances or an ephemeral input, or
+/// interior in `plan`, by its key. An interior gets no digest if it has no instances or an ephemeral input, or
 /// if it was skipped and has an unknown input.
-pub fn input_digests(
-    context: Context<'_>,
-    plan: &PlannedChanges,
-) -> BTreeMap<ModuleInstance, [u8; 32]> {
+pub fn input_digests(context: Context<'_>, plan: &PlannedChanges) -> BTreeMap<Part, [u8; 32]> {
     let (mut found, mut digests) = (Vec::new(), Digests::default());
-    for (path, interior) in &plan.interiors {
-        let Some(node) = context.config.module(path) else {
+    for interior in plan.interiors.all() {
+        let Some(node) = context.config.module(&interior.module) else {
             continue;
         };
         let mut fields = Fields::default();
         fields.add(&*node.directory);
-        for source in &node.module.sources {
-            fields.add(source.name()).add(source.text());
+        for source in &interior.source {
+            fields.add(source.source().name()).add(source.text());
             // `path.cwd` differs between hosts, and few modules use it.
             fields.list(source.text().contains("cwd").then_some(context.cwd));
         }
@@ -68,12 +63,12 @@ pub fn input_digests(
         }
         let source = fields.finish();
         found.extend(interior.inputs.iter().filter_map(|(address, inputs)| {
-            let omitted = plan.omitted.modules.get(address).copied();
+            let omitted = interior.omitted_count(address, &plan.omitted);
             let count = omitted.or_else(|| planned_count(plan, address, interior));
             let mut fields = Fields::default();
             fields.add(source).add(address.to_string());
             fields.add(count.filter(|count| *count > 0)?.to_le_bytes());
-            for call in node.module.module_calls.keys() {
+            for call in &interior.calls {
                 fields.list(plan.module_keys.get(&(address.clone(), call.clone()))?);
             }
             for input in inputs {
@@ -88,7 +83,7 @@ pub fn input_digests(
                     fields.add(format!("{:?}", value.marked_paths()));
                 }
             }
-            Some((address.clone(), fields.finish()))
+            Some((interior.key(address)?, fields.finish()))
         }));
     }
     found.into_iter().collect()
@@ -127,7 +122,7 @@ impl<'a> Compiler<'a> {
             self.providers.encode(provider).map_err(rejection)?;
         }
         for block in &plan.omitted.blocks {
-            let interior = plan.interiors.get(&block.module);
+            let interior = plan.interiors.of(block);
             let config = interior.and_then(|interior| interior.blocks.get(&block.resource));
             let Some((config, declared)) = config.zip(context.config.resource(block)) else {
                 continue;
@@ -149,9 +144,9 @@ impl<'a> Compiler<'a> {
         &mut self,
         instances: &[Instance<'a>],
         resources: &BTreeMap<String, CompiledResource>,
-    ) -> BTreeMap<ModuleInstance, CompiledInterior> {
+    ) -> BTreeMap<Part, CompiledInterior> {
         let plan = self.plan;
-        if plan.interiors.is_empty() {
+        if plan.interiors.all().is_empty() {
             return BTreeMap::new();
         }
         // The plan has already decided the postconditions of these instances. Their interiors are
@@ -169,64 +164,59 @@ impl<'a> Compiler<'a> {
         };
         let stack = hasher.stack(resources, &unchecked);
         let mut found = Vec::new();
-        for (path, interior) in &plan.interiors {
-            let Some(module) = hasher.module(stack, path, interior) else {
+        for interior in plan.interiors.all() {
+            let Some(module) = hasher.module(stack, interior) else {
                 continue;
             };
             hasher.awaited.clear();
             for (address, inputs) in &interior.inputs {
-                let compiled = hasher.instance(&module, address, inputs);
-                found.extend(compiled.map(|compiled| (address.clone(), compiled)));
+                let is_omitted = interior.omitted_count(address, &plan.omitted).is_some();
+                let compiled = hasher.instance(&module, address, inputs, is_omitted);
+                found.extend(interior.key(address).zip(compiled));
             }
         }
         let mut found = BTreeMap::from_iter(found);
-        for module in (self.provisional_marks.iter()).chain(may_gain_marks(plan, instances)) {
-            found.remove(module);
-        }
-        for address in unchecked.into_iter().map(|instance| instance.address) {
-            let interior = plan.interiors.get(&address.module.path());
-            if interior.is_some_and(|interior| interior.blocks.contains_key(&address.resource)) {
-                found.remove(&address.module);
-            }
+        let addresses = unchecked.into_iter().map(|instance| instance.address);
+        let unchecked = addresses
+            .filter(|address| plan.interiors.of(&address.config_resource()).is_some())
+            .filter_map(|address| plan.interiors.key_of(address));
+        let provisional = self.provisional_marks.iter().cloned();
+        for key in (provisional.chain(may_gain_marks(plan, instances))).chain(unchecked) {
+            found.remove(&key);
         }
         found
     }
 }
 
-/// Returns the module instances in which an unknown value may turn out to contain a secret that the
+/// Returns the keys of the interiors in which an unknown value may turn out to contain a secret that the
 /// terms do not show. Terms know only the marks of constants and of whole attributes.
 ///
 /// A skipped object keeps the marks with which it was planned, so those marks must be final. They
 /// are final unless an unknown value meets a secret, which has one of three sources: a call of
-/// `sensitive`, an object of the same module, or an input. `Term::has_secret_operand` covers the
+/// `sensitive`, an object of the same interior, or an input. `Term::has_secret_operand` covers the
 /// calls, the whole attributes and the constant inputs, and this function covers the rest.
-fn may_gain_marks<'a>(
-    plan: &'a PlannedChanges,
-    instances: &[Instance<'a>],
-) -> Vec<&'a ModuleInstance> {
+fn may_gain_marks(plan: &PlannedChanges, instances: &[Instance<'_>]) -> BTreeSet<Part> {
     let has_inner_marks = |value: &Value| value.children().any(Value::contains_marks);
-    let (mut found, mut unknown, mut marked) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+    let (mut found, mut unknown, mut marked) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for instance in instances {
-        let module = &instance.address.module;
+        let key = || plan.interiors.key_of(instance.address);
         if !(plan.configs.get(instance.address)).is_some_and(Value::is_wholly_known) {
-            unknown.insert(module);
+            unknown.extend(key());
         }
         if instance.planned.children().any(has_inner_marks) {
-            marked.insert(module);
+            marked.extend(key());
         }
         if !instance.planned.is_wholly_known() && may_nest_secrets(&instance.schema.block) {
-            found.push(module);
+            found.extend(key());
         }
     }
     // The term of an input such as `a.b.tags["key"]` lacks the mark that its value has.
     let is_secret = |input: &Input| !input.is_constant && input.value.contains_marks();
-    for (module, inputs) in plan
-        .interiors
-        .values()
-        .flat_map(|interior| &interior.inputs)
-    {
-        if unknown.contains(module) && (marked.contains(module) || inputs.iter().any(is_secret)) {
-            found.push(module);
+    for interior in plan.interiors.all().iter().filter(|_| !unknown.is_empty()) {
+        for (module, inputs) in &interior.inputs {
+            found.extend(interior.key(module).filter(|key| {
+                unknown.contains(key) && (marked.contains(key) || inputs.iter().any(is_secret))
+            }));
         }
     }
     found
@@ -292,12 +282,8 @@ impl<'a> InteriorHasher<'_, 'a> {
         fields.finish()
     }
 
-    fn module(
-        &self,
-        stack: Digest,
-        path: &ModulePath,
-        interior: &Interior,
-    ) -> Option<HashedModule<'a>> {
+    fn module(&self, stack: Digest, interior: &Interior) -> Option<HashedModule<'a>> {
+        let path = &interior.module;
         let (config, plan) = (self.compiler.context.config, self.compiler.plan);
         let mut fields = Fields::default();
         fields.add(stack);
@@ -338,8 +324,8 @@ impl<'a> InteriorHasher<'_, 'a> {
         module: &HashedModule<'a>,
         address: &ModuleInstance,
         inputs: &[Input],
+        is_omitted: bool,
     ) -> Option<CompiledInterior> {
-        let is_omitted = self.compiler.plan.omitted.modules.contains_key(address);
         if !is_omitted && self.has_fixed_instances(module, address) != Some(true) {
             return None;
         }

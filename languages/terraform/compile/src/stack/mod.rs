@@ -22,10 +22,8 @@ use anneal_definition::{
     Compiled, CompiledResource, FileContent, Head, Limits, Meta, Moved, ParameterValue,
     ParameterValues, body, budget, order,
 };
-use anneal_tf_modules::address::{
-    ConfigResource, InstanceAddress, ModuleInstance, ProviderAddress,
-};
-use anneal_tf_plan::{Action, Context, PlannedChanges, ProviderInstance};
+use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ProviderAddress};
+use anneal_tf_plan::{Action, Context, Part, PlannedChanges, ProviderInstance};
 use anneal_tf_syntax::Diagnostic;
 use serde_json::{Value as Json, json};
 
@@ -96,9 +94,8 @@ pub struct Compilation {
     pub deferred: BTreeMap<ConfigResource, String>,
     /// The planned outputs that cannot be compiled until more values are known.
     pub deferred_outputs: BTreeSet<String>,
-    /// An entry for each module instance in [`Plan::interiors`] that a later plan may skip,
-    /// including the instances that this plan skipped.
-    pub interiors: BTreeMap<ModuleInstance, CompiledInterior>,
+    /// Each interior that a later plan may skip, by its key. Includes those that this plan skipped.
+    pub interiors: BTreeMap<Part, CompiledInterior>,
 }
 
 /// Compiles the part of a configuration that `plan` covers. The plan supplies the variables, the
@@ -226,8 +223,8 @@ struct Compiler<'a> {
     /// The settings that all resources share.
     meta: Meta,
     deferred: BTreeMap<ConfigResource, String>,
-    /// The module instances in which a later plan, which knows more values, may find other marks.
-    provisional_marks: BTreeSet<ModuleInstance>,
+    /// The keys of the interiors in which a later plan, which knows more values, may find other marks.
+    provisional_marks: BTreeSet<Part>,
 }
 
 impl<'a> Compiler<'a> {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use anneal_definition::value::Entries;
 use anneal_definition::{CompiledResource, Definition, Fragment, Meta, body, budget};
-use anneal_tf_modules::Resource;
 use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
 use anneal_tf_plan::ProviderInstance;
 use anneal_tf_syntax::Diagnostic;
@@ -36,7 +35,7 @@ impl<'a> Compiler<'a> {
         let is_partly_unknown =
             || (self.plan.configs.get(*address)).is_none_or(|config| !config.is_wholly_known());
         if members.values().any(Term::has_secret_operand) && is_partly_unknown() {
-            self.provisional_marks.insert(address.module.clone());
+            (self.provisional_marks).extend(self.plan.interiors.key_of(address));
         }
         let reserved = self.reserved(&site, instance, &members)?;
         let is_late = reserved.contains_key(LATE_MEMBER);
@@ -45,7 +44,7 @@ impl<'a> Compiler<'a> {
             ResourceMode::Data => format!("data.{}", address.resource.type_name).into(),
             _ => address.resource.type_name.clone(),
         };
-        let record = self.record(address, block, instance.provider, instance.planned);
+        let record = self.record(address, instance.provider, instance.planned);
         // A null or unknown `prevent_destroy` does not allow a deletion, so it protects the object.
         let protection = self.plan.prevent_destroy.get(&address.abs_resource());
         let prevents_destroy = protection.is_some_and(|value| *value != Some(false));
@@ -210,11 +209,10 @@ impl<'a> Compiler<'a> {
     pub(super) fn record(
         &self,
         address: &InstanceAddress,
-        declaration: &Resource,
         provider: &ProviderInstance,
         planned: &Value,
     ) -> InstanceRecord {
-        let (block, span) = (address.config_resource(), &declaration.span);
+        let block = address.config_resource();
         let dependencies = self
             .plan
             .dependencies
@@ -226,8 +224,6 @@ impl<'a> Compiler<'a> {
             dependencies: dependencies.map(ToString::to_string).collect(),
             sensitive: sensitive_steps(planned, self.plan.configs.get(address)),
             create_before_destroy: self.plan.create_before_destroy.contains(&block),
-            file: span.source().name().to_owned(),
-            line: span.start().line,
         }
     }
 }

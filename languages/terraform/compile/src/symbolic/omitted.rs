@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_tf_modules::address::{InstanceKey, ModulePath, ResourceAddress};
+use anneal_tf_modules::address::{ConfigResource, InstanceKey, ModulePath, ResourceAddress};
 use anneal_tf_syntax::Traversal;
 use anneal_tf_value::{Marks, Path, Step, Type, Value};
 
@@ -41,11 +41,14 @@ impl Symbolic<'_> {
         resource: &ResourceAddress,
     ) -> Option<(Vec<InstanceKey>, Vec<Term>)> {
         let (omitted, path) = (&self.plan.omitted, &site.node.path);
-        if !omitted.modules.contains_key(&site.module)
-            || !self.plan.interiors.get(path)?.blocks.contains_key(resource)
-        {
+        if omitted.parts.is_empty() {
             return None;
         }
+        let interior = self.plan.interiors.of(&ConfigResource {
+            module: path.clone(),
+            resource: resource.clone(),
+        });
+        interior?.omitted_count(&site.module, omitted)?;
         let mut blocks = self.omitted.get(path).into_iter().flatten();
         let block = blocks.find(|(other, _)| *other == resource);
         let addresses = omitted.instances_of(&site.module, resource).into_iter();

@@ -120,7 +120,6 @@ fn fragment_records_the_provider_dependencies_and_marks() {
     );
     let blocks = Vec::from_iter(record.dependency_blocks().iter().map(ToString::to_string));
     assert_eq!(blocks, ["fake_server.a"]);
-    assert_eq!((&*record.file, record.line), ("main.tf", 2));
     let object = Value::object([("id", "i".into()), ("name", "n".into())]);
     assert_eq!(render(&record.mark(&object)), r#"{id="i",name=!"n"}"#);
 }

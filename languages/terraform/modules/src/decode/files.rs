@@ -20,7 +20,8 @@ pub fn select_files<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<&'a str
     names.iter().copied().filter(is_selected).collect()
 }
 
-pub(super) fn is_override(path: &str) -> bool {
+/// Returns whether the file at `path` changes the blocks of other files.
+pub fn is_override(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or(path);
     stem(name).is_some_and(|stem| stem == "override" || stem.ends_with("_override"))
 }

@@ -20,7 +20,7 @@ use std::fmt::Display;
 
 use anneal_tf_syntax::{Block, Diagnostic, Diagnostics, Source, Span, has_errors, parse_file};
 
-pub use files::select_files;
+pub use files::{is_override, select_files};
 
 use crate::address::ResourceMode;
 use crate::module::Module;

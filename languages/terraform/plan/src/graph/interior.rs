@@ -1,7 +1,10 @@
 //! Finds the graph nodes that an incremental plan may skip, which form the
-//! [interior](crate::interior) of each module.
+//! [interiors](crate::interior).
+
+use std::collections::BTreeMap;
 
 use anneal_tf_functions::read_text;
+use anneal_tf_modules::Repetition;
 use anneal_tf_syntax::{Call, Expr, ExprKind, Source, parse_template};
 use anneal_tf_value::Value;
 
@@ -10,7 +13,8 @@ use super::{Graph, ModuleId, Node, NodeId, NodeKind, ROOT, ResourceNode};
 /// How an incremental plan treats a node. The default evaluates the node in every module instance.
 #[derive(Clone, Default)]
 pub(crate) struct Role {
-    pub(crate) is_interior: bool,
+    /// The node that stands for the interior to which this node belongs.
+    pub(crate) interior: Option<NodeId>,
     /// See [`Input::is_constant`](crate::Input::is_constant).
     pub(crate) is_constant: bool,
     /// The interior node's share of [`Interior::files`](crate::Interior::files).
@@ -45,26 +49,47 @@ impl Graph<'_> {
                 }
                 continue;
             }
-            let is_candidate = node.module != ROOT
+            let is_candidate = (node.module != ROOT || is_candidate_in_root(node))
                 && !has_json[node.module]
                 && !precedes_call[id]
                 && (!is_read[id] || node.is_managed());
             let files = is_candidate.then(|| self.files_of(node, evaluate));
             if let Some(files) = files.flatten() {
-                roles[id].is_interior = true;
+                roles[id].interior = Some(self.modules[node.module].expand);
                 roles[id].files = files;
             }
             for &dependency in &node.dependencies {
                 precedes_call[dependency] |= precedes_call[id];
                 is_read[dependency] |=
-                    !roles[id].is_interior || self.nodes[dependency].module != node.module;
+                    roles[id].interior.is_none() || self.nodes[dependency].module != node.module;
             }
         }
+        self.split_root(&mut roles);
         for id in self.order() {
             roles[id].is_constant = self.is_pure_value(&self.nodes[id], &has_json)
                 && (self.value_dependencies(id).iter()).all(|other| roles[*other].is_constant);
         }
         roles
+    }
+
+    /// Gives each connected group of the root module's skippable nodes an interior of its own.
+    fn split_root(&self, roles: &mut [Role]) {
+        let is_member =
+            |id: &NodeId| self.nodes[*id].module == ROOT && roles[*id].interior.is_some();
+        let mut neighbours = BTreeMap::<NodeId, Vec<NodeId>>::new();
+        for id in (0..self.nodes.len()).filter(is_member) {
+            let dependencies = self.nodes[id].dependencies.iter().copied();
+            for other in dependencies.filter(is_member).chain([id]) {
+                neighbours.entry(id).or_default().push(other);
+                neighbours.entry(other).or_default().push(id);
+            }
+        }
+        while let Some((first, mut open)) = neighbours.pop_first() {
+            while let Some(id) = open.pop() {
+                roles[id].interior = Some(first);
+                open.extend(neighbours.remove(&id).into_iter().flatten());
+            }
+        }
     }
 
     /// Returns whether the node's value is a pure function of the values that the node references.
@@ -139,6 +164,16 @@ impl Graph<'_> {
             _ => None,
         }
     }
+}
+
+/// Evaluating a block with a single instance costs little more than comparing its source.
+fn is_candidate_in_root(node: &Node<'_>) -> bool {
+    let repetition = node.block().map(|block| &block.repetition);
+    matches!(node.kind, NodeKind::Local(_))
+        || matches!(
+            repetition,
+            Some(Repetition::Count(_) | Repetition::ForEach(_))
+        )
 }
 
 /// Returns whether evaluating the node sends its arguments to an external system.

@@ -130,8 +130,8 @@ impl<'a> Walk<'a> {
     ) -> Self {
         let omitted = options.omitted.clone().unwrap_or_default();
         let (mut values, roles) = (Values::new(graph), interior::roles(graph, options));
-        let is_interior = roles.iter().map(|role| role.is_interior).collect();
-        values.omitted = OmittedValues::new(Arc::clone(&omitted), is_interior);
+        let is_skippable = interior::skippable(graph, &roles, &omitted);
+        values.omitted = OmittedValues::new(Arc::clone(&omitted), is_skippable);
         Self {
             graph,
             report,
@@ -197,6 +197,7 @@ impl<'a> Walk<'a> {
             block.or_default().push(address.clone());
         }
         self.unclaimed = objects;
+        self.ignore_objects_of_skipped_blocks();
         self.plan.dependencies = self.graph.by_resource(&self.graph.nearest_resources());
         self.selected = self.selection(providers);
         self.plan.coverage.targets = self.options.targets.clone();

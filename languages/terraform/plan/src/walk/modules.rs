@@ -7,6 +7,7 @@ use anneal_tf_syntax::{Diagnostic, Span};
 use super::{Mode, Walk};
 use crate::expansion::{Expansion, Item, MAX_INSTANCES, expand, too_many_instances, unknown_error};
 use crate::graph::{ModuleId, NodeId};
+use crate::interior::Part;
 use crate::scope::{ExpandedModule, InstanceScope};
 
 impl Walk<'_> {
@@ -60,7 +61,8 @@ impl Walk<'_> {
             instances.extend(items.map(|item| {
                 let address = caller.child(call.name.clone(), item.key.clone());
                 ExpandedModule {
-                    is_omitted: self.plan.omitted.modules.contains_key(&address),
+                    is_omitted: (self.plan.omitted.parts)
+                        .contains_key(&Part::Module(address.clone())),
                     address,
                     parent,
                     item,

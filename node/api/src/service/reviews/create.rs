@@ -95,6 +95,12 @@ impl Api {
         ephemeral
             .extend((self.omit_ephemeral_variables(&header.namespace, &mut submission)).await?);
         add_variables(&mut received.header, message.unstored_variables);
+        // Computing the JSON plan later needs every input, and members that know how.
+        if let Some(settings) = &mut received.header.configuration {
+            settings.allows_partial_json = ephemeral.is_empty()
+                && received.credentials.is_none()
+                && self.replica.read(StateMachine::feature_level) >= Feature::LinkedStacks.since();
+        }
         let credentials_version = self
             .replica
             .read(|state| credentials_version(state, &header.namespace));
@@ -134,6 +140,7 @@ impl Api {
             stored: v1::StoredReview {
                 planner: planner.key.clone(),
                 stack_id,
+                is_json_partial: summary.is_json_partial,
                 base_revision: summary.base_revision,
                 credentials_version,
                 recorded_plan: recorded.encode_to_vec().into(),
@@ -234,6 +241,10 @@ fn normalize(mut submission: v1::SubmitWhole) -> v1::SubmitWhole {
     if let Some(configuration) = &mut header.configuration {
         (configuration.color, configuration.terraform_json) = (false, false);
         configuration.extra_documents.clear();
+        (
+            configuration.allows_partial_json,
+            configuration.repeats_plan,
+        ) = (false, false);
     }
     submission
 }

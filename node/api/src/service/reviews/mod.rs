@@ -14,8 +14,7 @@ mod planner_role;
 mod request_record;
 mod stack_fields;
 mod store;
-
-use std::io::Read as _;
+mod terraform_json;
 
 use anneal_changes::submission::bundle::{self, Parts};
 use anneal_changes::submission::{SubmitError, namespace, request_id};
@@ -25,7 +24,6 @@ use anneal_proto::v1::{
     reviews_server::{Reviews, ReviewsServer},
 };
 use anneal_statemachine::access::Role;
-use flate2::read::GzDecoder;
 use tonic::{Code, Request, Response, Status};
 
 pub(super) use self::gate::Unplanned;
@@ -96,18 +94,30 @@ impl Reviews for Api {
     ) -> Result<Response<v1::ReviewDetails>, Status> {
         let caller = Permit::from_request(&request)?.caller;
         let identity = Identity::attach(&self.replica, &mut request)?;
-        let message = authorize(request)?;
+        permit::check(&mut request)?;
+        let message = request.get_ref().clone();
         let entry = self.find_review(&message.namespace, &message.id).await?;
+        if message.terraform_json
+            && entry.stored.is_json_partial
+            && let CallRoute::Forward(leader) =
+                route_call(&self.replica, request.metadata()).await?
+        {
+            let send = |channel, request| async move {
+                let mut client = ReviewsClient::new(channel).max_decoding_message_size(usize::MAX);
+                client.show(request).await
+            };
+            return leader.forward_without_timeout(message, send).await;
+        }
         let is_operator = caller.has_role(Role::Operator, Some(&entry.review.namespace));
-        let terraform_json = if message.terraform_json {
-            self.terraform_json(&entry).await?
+        let (terraform_json, json_problem) = if message.terraform_json {
+            Box::pin(self.terraform_json(&entry)).await?
         } else {
-            Vec::new()
+            Default::default()
         };
         let mut details = self
             .review_details(entry, &identity, message.show_secrets)
             .await?;
-        details.terraform_json = terraform_json.into();
+        (details.terraform_json, details.json_problem) = (terraform_json.into(), json_problem);
         if !is_operator {
             "approving a plan requires the operator role".clone_into(&mut details.cannot_approve);
         }
@@ -207,23 +217,6 @@ impl Api {
             sources: submission.map(plan::sources).unwrap_or_default(),
             ..Default::default()
         })
-    }
-
-    /// Returns the JSON plan of an open review, with its secrets. Empty if none is stored.
-    async fn terraform_json(&self, entry: &Entry) -> Result<Vec<u8>, Status> {
-        let content = self.review_content(entry, Parts::Plan).await?;
-        let compressed = content.unwrap_or_default().terraform_json_gzip;
-        if compressed.is_empty() {
-            return Ok(Vec::new());
-        }
-        let json = tokio::task::spawn_blocking(move || {
-            let mut json = Vec::new();
-            GzDecoder::new(&*compressed)
-                .read_to_end(&mut json)
-                .map(|_| json)
-        });
-        let json = json.await.map_err(std::io::Error::other).flatten();
-        json.map_err(|error| Status::internal(format!("cannot read the stored plan: {error}")))
     }
 
     /// Records a decision on a review, such as an approval. The `decision` callback returns the

@@ -112,7 +112,7 @@ impl Api {
         let Some(configuration) = &header.configuration else {
             return check_stored_parameters_are_safe(received);
         };
-        if configuration.terraform_json {
+        if configuration.terraform_json || configuration.repeats_plan {
             return Err(permission_denied(
                 "Terraform's JSON plan contains secrets, so it requires the operator role: omit \
                  `-o terraform-json`",

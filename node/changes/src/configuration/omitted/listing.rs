@@ -1,4 +1,4 @@
-//! Groups the resources of a stack by module instance, in a single pass over the rows in memory.
+//! Groups the resources of a stack into parts, in a single pass over the rows in memory.
 
 use std::collections::HashMap;
 
@@ -22,18 +22,18 @@ const BARRIER: &str = ":barrier";
 
 #[derive(Default)]
 pub(super) struct Listing {
-    pub(super) modules: Vec<StoredModule>,
-    /// The position of each of `modules`.
+    pub(super) parts: Vec<StoredPart>,
+    /// The position of each of `parts`.
     pub(super) by_prefix: HashMap<Text, usize>,
     pub(super) kinds: Vec<ResourceKind>,
     /// The resources that no plan can skip.
     pub(super) others: Vec<(Text, ResourceId)>,
 }
 
-/// The resources of a module instance that belong to [`ModuleRecords::blocks`], including the
-/// resources that check their conditions.
-pub struct StoredModule {
-    /// The prefix that the names of all `resources` share, such as `module.a[0]/`.
+/// The resources that a plan loads or skips together: a block of the root module, or those blocks of
+/// a module instance that [`ModuleRecords::blocks`] lists. Includes the checks of their conditions.
+pub struct StoredPart {
+    /// The prefix that the names of all `resources` share, such as `a.b` or `module.a[0]/`.
     pub prefix: Text,
     /// Sorted by name.
     pub resources: Vec<StoredResource>,
@@ -71,7 +71,7 @@ struct Scan<'a> {
 struct Position {
     /// The name of a resource up to its key, such as `module.a[0]/b.c`.
     stem: String,
-    module: usize,
+    part: usize,
     block: usize,
     kind: Option<(Digest, usize)>,
 }
@@ -122,6 +122,10 @@ impl Listing {
 impl Scan<'_> {
     fn add(&mut self, state: &StateMachine, resource: &ResourceView<'_>) {
         let name = resource.name;
+        // A barrier is named like a block of the root module, but belongs to its dependents.
+        if name.ends_with(BARRIER) {
+            return self.listing.others.push((name.clone(), resource.id));
+        }
         let is_same_block = self.last.as_ref().is_some_and(|last| {
             let rest = name.strip_prefix(&last.stem);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['[', ':']))
@@ -132,12 +136,12 @@ impl Scan<'_> {
         let Some(position) = &mut self.last else {
             return self.listing.others.push((name.clone(), resource.id));
         };
-        let module = &mut self.listing.modules[position.module];
+        let part = &mut self.listing.parts[position.part];
         let rows = resource.desired.zip(resource.current);
         let Some((desired, instance)) =
             rows.filter(|_| is_unchanged(state, resource, self.records))
         else {
-            module.is_unchanged = false;
+            part.is_unchanged = false;
             return self.listing.others.push((name.clone(), resource.id));
         };
         let kind = match position.kind {
@@ -150,8 +154,8 @@ impl Scan<'_> {
         };
         position.kind = Some((desired.fragment, kind));
         let barriers = desired.depends_on.iter();
-        (module.barriers).extend(barriers.filter(|name| name.ends_with(BARRIER)).cloned());
-        module.resources.push(StoredResource {
+        (part.barriers).extend(barriers.filter(|name| name.ends_with(BARRIER)).cloned());
+        part.resources.push(StoredResource {
             name: name.clone(),
             kind,
             id: resource.id,
@@ -161,29 +165,25 @@ impl Scan<'_> {
 
     /// Returns `None` unless the resource belongs to a block that can be skipped.
     fn locate(&mut self, name: &str) -> Option<Position> {
-        let (prefix, own) = split_name(name);
-        if prefix.is_empty() {
-            return None;
-        }
-        let stem = &name[..prefix.len() + own.find(['[', ':']).unwrap_or(own.len())];
+        let (prefix, stem) = prefix_and_stem(name);
         let block = self.records.blocks.binary_search(&unkeyed(stem)).ok()?;
         let Listing {
-            modules, by_prefix, ..
+            parts, by_prefix, ..
         } = &mut self.listing;
-        let module = by_prefix.get(prefix).copied().unwrap_or_else(|| {
+        let part = by_prefix.get(prefix).copied().unwrap_or_else(|| {
             let prefix = Text::from(prefix);
-            by_prefix.insert(prefix.clone(), modules.len());
-            modules.push(StoredModule {
+            by_prefix.insert(prefix.clone(), parts.len());
+            parts.push(StoredPart {
                 prefix,
                 resources: Vec::new(),
                 barriers: Vec::new(),
                 is_unchanged: true,
             });
-            modules.len() - 1
+            parts.len() - 1
         });
         Some(Position {
             stem: stem.to_owned(),
-            module,
+            part,
             block,
             kind: None,
         })
@@ -217,9 +217,12 @@ fn is_unchanged(
         && state.deposed(resource.id).next().is_none()
 }
 
-/// Splits `module.a[0]/b.c[1]` into `module.a[0]/` and `b.c[1]`. A key never contains a slash.
-pub(super) fn split_name(name: &str) -> (&str, &str) {
-    name.split_at(name.rfind('/').map_or(0, |slash| slash + 1))
+/// Returns the [`StoredPart::prefix`] of a resource, and its name up to its key. For
+/// `module.a[0]/b.c[1]`, these are `module.a[0]/` and `module.a[0]/b.c`. A key has no slash.
+pub(super) fn prefix_and_stem(name: &str) -> (&str, &str) {
+    let (module, own) = name.split_at(name.rfind('/').map_or(0, |slash| slash + 1));
+    let stem = &name[..module.len() + own.find(['[', ':']).unwrap_or(own.len())];
+    (if module.is_empty() { stem } else { module }, stem)
 }
 
 /// Returns `module.a/b.c:precondition` for `module.a[0]/b.c[1]:precondition`.

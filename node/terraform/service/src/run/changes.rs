@@ -8,8 +8,7 @@ use anneal_changes::configuration::{
 };
 use anneal_definition::{Compiled, body::TERRAFORM_PROPERTY};
 use anneal_tf_compile::{Compilation, CompileOptions, CompiledInterior};
-use anneal_tf_modules::address::ModuleInstance;
-use anneal_tf_plan::{DeferralReason, PlannedChanges, ResourceChange};
+use anneal_tf_plan::{DeferralReason, Part, PlannedChanges, ResourceChange};
 use anneal_tf_syntax::{Diagnostic, Diagnostics, Severity};
 
 use super::{Run, Session};
@@ -32,7 +31,7 @@ pub(super) struct Changes {
     pub(super) moves: BTreeMap<String, String>,
     pub(super) blocks: BlockGraph,
     pub(super) deferred_outputs: BTreeSet<String>,
-    pub(super) interiors: BTreeMap<ModuleInstance, CompiledInterior>,
+    pub(super) interiors: BTreeMap<Part, CompiledInterior>,
     /// Whether the actions need the stack's working directory, and so must run where it is.
     pub(super) is_pinned: bool,
     /// Whether the plan's deletions must be sent to this host's new files explicitly. Neither a

@@ -1,6 +1,6 @@
-//! Decides which parts of child modules an incremental plan can skip.
+//! Decides which parts of a configuration an incremental plan can skip.
 //!
-//! Only a module's [interior](anneal_tf_plan::Interior) can be skipped. Each apply records a digest
+//! Only an [interior](anneal_tf_plan::Interior) can be skipped. Each apply records a digest
 //! for every interior. A later plan skips an interior if it computes the same digest, and changes
 //! no attribute that the interior reads. The planner has already checked the stored state.
 
@@ -9,11 +9,11 @@ mod skipped;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_changes::configuration::{ModuleRecords, ModuleShape, Retry, StoredModule, StoredStack};
+use anneal_changes::configuration::{ModuleRecords, PartShape, Retry, StoredPart, StoredStack};
 use anneal_tf_compile::late::LATE_KEY;
 use anneal_tf_compile::{InstanceRecord, input_digests};
-use anneal_tf_modules::address::{ConfigResource, ModuleInstance};
-use anneal_tf_plan::PlannedChanges;
+use anneal_tf_modules::address::ConfigResource;
+use anneal_tf_plan::{Part, PlannedChanges};
 use anneal_tf_value::{Name, Value};
 
 use self::records::Records;
@@ -26,18 +26,18 @@ use crate::shared_objects;
 use crate::stored::managed_address;
 
 /// The [`input_digests`] of a plan in which every skipped interior has its recorded digest.
-pub(super) struct CheckedInputs(BTreeMap<ModuleInstance, [u8; 32]>);
+pub(super) struct CheckedInputs(BTreeMap<Part, [u8; 32]>);
 
 /// State passed from one attempt at an incremental plan to the next. Another attempt is needed when
-/// a skipped module turns out to be required.
+/// a skipped part turns out to be required.
 pub(super) struct Progress {
     /// The seed of the first attempt, which lets later attempts reuse its plugins.
     pub(super) seed: [u8; 32],
     pub(super) data_sources: Results,
     /// The values of the stored outputs.
     pub(super) outputs: BTreeMap<Name, Value>,
-    /// The shapes of the unchanged modules that were added back to the plan to order deletions.
-    represented: BTreeSet<ModuleShape>,
+    /// The shapes of the unchanged parts that were added back to the plan to order deletions.
+    represented: BTreeSet<PartShape>,
 }
 
 impl<'a> Run<'a> {
@@ -45,10 +45,10 @@ impl<'a> Run<'a> {
         self.request.incremental?.progress?.downcast_ref()
     }
 
-    /// Finds most changed modules before the costly compilation. Until [`Self::check_definitions`]
+    /// Finds most changed parts before the costly compilation. Until [`Self::check_definitions`]
     /// has passed too, any value in `plan` may be outdated.
     ///
-    /// On failure, returns a `Retry` that lists the skipped modules to include next time. The
+    /// On failure, returns a `Retry` that lists the skipped parts to include next time. The
     /// `Retry` also carries the data source results in `reads`, for reuse.
     pub(super) fn check_inputs(
         &self,
@@ -59,9 +59,10 @@ impl<'a> Run<'a> {
     ) -> Result<CheckedInputs, Retry> {
         let (mut digests, stack) = (input_digests(session.context, plan), session.stored.stack);
         // An apply cannot store the upgrade of an object whose action is running or was lost. A plan
-        // that skipped the object's module would then read the old attributes.
-        for address in plan.upgraded.iter().filter(|_| !stack.is_converged) {
-            digests.remove(&address.module);
+        // that skipped the object's part would then read the old attributes.
+        let upgraded = plan.upgraded.iter().filter(|_| !stack.is_converged);
+        for key in upgraded.filter_map(|address| plan.interiors.key_of(address)) {
+            digests.remove(&key);
         }
         let Some(omitted) = &stack.omitted else {
             return Ok(CheckedInputs(digests));
@@ -69,11 +70,15 @@ impl<'a> Run<'a> {
         let records = Records::new(stack, record);
         // An object is spared if another resource manages it too, which takes both to find out.
         let mut needed = omitted.with_ids(&shared_objects::deleted_ids(plan));
-        let changed = session.skipped.modules.iter().filter(|(address, _)| {
-            (digests.get(address)).is_none_or(|inputs| !records.may_contain(inputs))
-                || plan.omitted_copies.contains(address)
+        let changed = session.skipped.parts.iter().filter(|(part, _)| {
+            let inputs = plan
+                .interiors
+                .key(part.clone())
+                .and_then(|key| digests.get(&key));
+            inputs.is_none_or(|inputs| !records.may_contain(inputs))
+                || plan.omitted_copies.contains(part)
         });
-        needed.extend(changed.map(|(_, module)| *module));
+        needed.extend(changed.map(|(_, stored)| *stored));
         if needed.is_empty() {
             return Ok(CheckedInputs(digests));
         }
@@ -106,17 +111,21 @@ impl<'a> Run<'a> {
         let ordered = changes.filter(|_| stack.omitted.is_some());
         let ordered = ordered.map(|changes| ordered_blocks(stack, changes));
         let ordered = ordered.unwrap_or_default();
-        for (address, module) in &session.skipped.modules {
+        for (part, stored) in &session.skipped.parts {
+            let digest = plan
+                .interiors
+                .key(part.clone())
+                .and_then(|key| current.get(&key).copied());
             let is_unchanged = record.run.trusts_observations
-                && (current.get(address)).is_some_and(|digest| records.contains(digest));
+                && digest.is_some_and(|digest| records.contains(&digest));
             // Ordering deletions can require the dependency graph of an unchanged module. Deletions
             // are ordered per block, so a single module instance of each shape is enough.
             let omitted = stack.omitted.as_ref();
             if !is_unchanged
-                || (session.skipped.has_any(module, &ordered)
-                    && omitted.is_some_and(|omitted| represented.insert(omitted.shape(module))))
+                || (session.skipped.has_any(stored, &ordered)
+                    && omitted.is_some_and(|omitted| represented.insert(omitted.shape(stored))))
             {
-                needed.push(*module);
+                needed.push(*stored);
             }
         }
         if !needed.is_empty() {
@@ -124,7 +133,7 @@ impl<'a> Run<'a> {
         }
         let size = plan.resources.len() + plan.omitted.instances;
         let is_useful = !current.is_empty() && size >= incremental.minimum;
-        Ok(is_useful.then(|| records.encode(plan, current.into_values().collect())))
+        Ok(is_useful.then(|| records.encode(plan, &current)))
     }
 
     /// Hashes the paths of the uploaded data files, unless the stack `is_pinned` anyway. If an
@@ -139,7 +148,7 @@ impl<'a> Run<'a> {
         hasher.finalize().into()
     }
 
-    fn represented(&self) -> BTreeSet<ModuleShape> {
+    fn represented(&self) -> BTreeSet<PartShape> {
         let earlier = self.progress().map(|progress| progress.represented.clone());
         earlier.unwrap_or_default()
     }
@@ -147,7 +156,7 @@ impl<'a> Run<'a> {
 
 /// Returns whether this plan is simple enough to be computed incrementally. Moves, imports,
 /// deferred blocks and late inputs (such as ephemeral values) all require a full plan, because they
-/// may refer to resources in skipped modules.
+/// may refer to resources in skipped parts.
 fn is_regular(plan: &PlannedChanges, changes: &Changes) -> bool {
     let mut all = plan.resources.iter().chain(&plan.drift);
     all.all(|it| it.previous_address.is_none() && it.import_id.is_none())
@@ -158,10 +167,10 @@ fn is_regular(plan: &PlannedChanges, changes: &Changes) -> bool {
 }
 
 fn retry(
-    needed: &[&StoredModule],
+    needed: &[&StoredPart],
     (plan, record): (&PlannedChanges, &Record),
     reads: Option<&Results>,
-    represented: BTreeSet<ModuleShape>,
+    represented: BTreeSet<PartShape>,
 ) -> Retry {
     // A block that has left the interior was evaluated without its state, perhaps to a wrong value.
     // A data source may then have been read through the wrong provider instance.
@@ -172,7 +181,7 @@ fn retry(
         outputs: plan.prior_state.outputs.clone(),
         represented,
     });
-    let needed = needed.iter().map(|module| module.prefix.to_string());
+    let needed = needed.iter().map(|part| part.prefix.to_string());
     Retry {
         needed: needed.collect(),
         progress,
@@ -182,7 +191,7 @@ fn retry(
 /// Returns whether the plan evaluated a block whose objects were not loaded.
 fn plans_omitted_block(plan: &PlannedChanges) -> bool {
     plan.resources.iter().any(|change| {
-        plan.omitted.modules.contains_key(&change.address.module)
+        (plan.omitted).has_part_of(&change.address.module, &change.address.resource)
             && (plan.omitted.blocks).contains(&change.address.config_resource())
     })
 }

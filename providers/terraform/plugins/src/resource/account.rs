@@ -38,6 +38,7 @@ impl Resource<'_> {
     ) -> Result<(), Failure> {
         match (known.account(), found.and_then(ExistingObject::account)) {
             (Some(expected), Some(actual)) if expected != actual => {
+                self.session.account.withdraw();
                 let message = format!(
                     "{}: this {} belongs to account {expected}, but the provider found an object of \
                      account {actual}. Restore the credentials for account {expected}",

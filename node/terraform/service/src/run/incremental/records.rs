@@ -1,15 +1,17 @@
 //! Computes and looks up the digests in [`ModuleRecords`].
 
+use std::collections::BTreeMap;
+
 use anneal_changes::configuration::{ModuleRecords, StoredStack};
 use anneal_tf_modules::address::InstanceKey;
-use anneal_tf_plan::PlannedChanges;
+use anneal_tf_plan::{Part, PlannedChanges};
 
 use crate::record::Record;
 
 /// The length of a stored digest.
 const DIGEST_BYTES: usize = 16;
 /// The length of the first part of a digest, which depends only on the input digest. This part lets
-/// a plan find most changes before compiling, but never confirms that a module is unchanged.
+/// a plan find most changes before compiling, but never confirms that an interior is unchanged.
 const HINT_BYTES: usize = 4;
 
 /// Another release may compile the same source to other definitions, so its digests never match.
@@ -66,15 +68,26 @@ impl<'a> Records<'a> {
     }
 
     /// Returns the records for the interiors of `plan` that have these `digests`.
-    pub(super) fn encode(self, plan: &PlannedChanges, mut digests: Vec<Digest>) -> ModuleRecords {
+    pub(super) fn encode(
+        self,
+        plan: &PlannedChanges,
+        digests: &BTreeMap<&Part, Digest>,
+    ) -> ModuleRecords {
         let mut blocks = Vec::new();
-        for (path, interior) in &plan.interiors {
-            let module = path.unkeyed_instance();
+        for interior in plan.interiors.all() {
+            let module = interior.module.unkeyed_instance();
+            // A block without a digest would only cost every plan another attempt.
+            if module.is_root()
+                && (interior.key(&module)).is_none_or(|it| !digests.contains_key(&it))
+            {
+                continue;
+            }
             let addresses = (interior.blocks.keys())
                 .map(|resource| resource.instance(&module, InstanceKey::None));
             blocks.extend(addresses.map(|address| address.to_resource_name()));
         }
         blocks.sort_unstable();
+        let mut digests = Vec::from_iter(digests.values().copied());
         digests.sort_unstable();
         ModuleRecords {
             revision: 0,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use anneal_changes::configuration::{OmittedModules, StoredModule, StoredStack};
+use anneal_changes::configuration::{OmittedParts, StoredPart, StoredStack};
 use anneal_definition::provider::{PLUGIN_KEY, ProviderConfig};
 use anneal_definition::{KnownValue, Lookup};
 use anneal_terraform::PortableState;
@@ -11,7 +11,7 @@ use anneal_tf_compile::{InstanceRecord, condition_provider, stored_attribute};
 use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ResourceAddress,
 };
-use anneal_tf_plan::{Omitted, OmittedState, ProviderInstance};
+use anneal_tf_plan::{Omitted, OmittedState, Part, ProviderInstance};
 use anneal_tf_plan_io::providers::StoredPluginBuilds;
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::{Marks, Path, Type, Value, json};
@@ -19,12 +19,12 @@ use anneal_tf_value::{Marks, Path, Type, Value, json};
 use crate::run::PluginBuilds;
 use crate::stored::managed_address;
 
-/// The module instances that an attempt at a plan skips. Empty for a full plan.
+/// The parts that an attempt at a plan skips. Empty for a full plan.
 #[derive(Default)]
 pub(in crate::run) struct Skipped<'a> {
     pub(in crate::run) omitted: Arc<Omitted>,
     pub(in crate::run) providers: BTreeSet<ProviderInstance>,
-    pub(super) modules: Vec<(ModuleInstance, &'a StoredModule)>,
+    pub(super) parts: Vec<(Part, &'a StoredPart)>,
     /// The block of each kind of resource. `None` for a resource that checks conditions.
     blocks: Vec<Option<ConfigResource>>,
     programs: PluginBuilds,
@@ -32,34 +32,35 @@ pub(in crate::run) struct Skipped<'a> {
 
 impl<'a> Skipped<'a> {
     pub(in crate::run) fn new(stack: &'a StoredStack) -> Result<Self, Diagnostic> {
-        let Some(modules) = &stack.omitted else {
+        let Some(parts) = &stack.omitted else {
             return Ok(Self::default());
         };
-        Self::read(stack, modules).ok_or_else(|| Diagnostic::error("cannot read a skipped module"))
+        Self::read(stack, parts).ok_or_else(|| Diagnostic::error("cannot read a skipped block"))
     }
 
-    fn read(stack: &StoredStack, modules: &'a OmittedModules) -> Option<Self> {
-        let kinds = modules.kinds().iter();
+    fn read(stack: &StoredStack, parts: &'a OmittedParts) -> Option<Self> {
+        let kinds = parts.kinds().iter();
         let records = Vec::from_iter(kinds.map(|kind| InstanceRecord::parse(&kind.fragment)));
         let (mut skipped, mut omitted) = (Self::default(), Omitted::default());
         let (mut is_used, mut counts) = (vec![false; records.len()], Vec::new());
-        for module in modules.modules() {
+        for stored in parts.skipped() {
             let mut count = 0;
-            for resource in &module.resources {
+            for resource in &stored.resources {
                 is_used[resource.kind] = true;
                 count += usize::from(records[resource.kind].is_some());
             }
-            let mut resources = module.resources.iter();
+            let mut resources = stored.resources.iter();
             let address = resources.find_map(|resource| managed_address(&resource.name))?;
             omitted.instances += count;
-            counts.push((address.module.clone(), count));
-            skipped.modules.push((address.module, module));
+            let part = Part::of(&address.module, &address.resource);
+            counts.push((part.clone(), count));
+            skipped.parts.push((part, stored));
         }
-        omitted.modules = counts.into_iter().collect();
-        if !modules.barriers().is_empty() {
+        omitted.parts = counts.into_iter().collect();
+        if !parts.barriers().is_empty() {
             skipped.providers.insert(condition_provider().clone());
         }
-        for ((kind, record), is_used) in modules.kinds().iter().zip(&records).zip(is_used) {
+        for ((kind, record), is_used) in parts.kinds().iter().zip(&records).zip(is_used) {
             let block = managed_address(&kind.block)?.config_resource();
             (skipped.blocks).push(record.is_some().then(|| block.clone()));
             let provider = match record {
@@ -80,7 +81,7 @@ impl<'a> Skipped<'a> {
             Some(paths.map(|path| (path, Marks::SENSITIVE)).collect())
         });
         omitted.state = Some(Arc::new(SkippedObjects {
-            modules: modules.clone(),
+            parts: parts.clone(),
             marks: marks.collect(),
         }));
         skipped.omitted = Arc::new(omitted);
@@ -93,16 +94,16 @@ impl<'a> Skipped<'a> {
         }
     }
 
-    /// Returns whether `module` has an instance of one of `blocks`.
-    pub(super) fn has_any(&self, module: &StoredModule, blocks: &BTreeSet<ConfigResource>) -> bool {
-        let resources = module.resources.iter();
+    /// Returns whether `part` has an instance of one of `blocks`.
+    pub(super) fn has_any(&self, part: &StoredPart, blocks: &BTreeSet<ConfigResource>) -> bool {
+        let resources = part.resources.iter();
         let mut own = resources.filter_map(|resource| self.blocks[resource.kind].as_ref());
         !blocks.is_empty() && own.any(|block| blocks.contains(block))
     }
 }
 
 struct SkippedObjects {
-    modules: OmittedModules,
+    parts: OmittedParts,
     /// The marks of each kind of resource. `None` for a resource that checks conditions.
     marks: Vec<Option<Vec<(Path, Marks)>>>,
 }
@@ -114,7 +115,7 @@ impl OmittedState for SkippedObjects {
         resource: &ResourceAddress,
     ) -> Vec<InstanceAddress> {
         let stem = (resource.instance(module, InstanceKey::None)).to_resource_name();
-        let all = (self.modules.module_of(&stem)).map_or(&[][..], |module| &module.resources);
+        let all = (self.parts.part_of(&stem)).map_or(&[][..], |part| &part.resources);
         let start = all.partition_point(|stored| *stored.name < *stem);
         let similar = (all[start..].iter()).take_while(|stored| stored.name.starts_with(&stem));
         let addresses = similar.filter_map(|stored| {
@@ -130,7 +131,7 @@ impl OmittedState for SkippedObjects {
     }
 
     fn marks(&self, name: &str) -> Option<&[(Path, Marks)]> {
-        self.marks[self.modules.resource(name)?.kind].as_deref()
+        self.marks[self.parts.resource(name)?.kind].as_deref()
     }
 
     fn attribute(&self, name: &str, attribute: &str, ty: &Type) -> Option<Value> {
@@ -138,12 +139,12 @@ impl OmittedState for SkippedObjects {
     }
 
     fn is_secret(&self, name: &str, attribute: &str) -> bool {
-        (self.modules.attribute(name, attribute)).is_none_or(|known| known.sensitive)
-            || self.modules.quotes_secrets(name)
+        (self.parts.attribute(name, attribute)).is_none_or(|known| known.sensitive)
+            || self.parts.quotes_secrets(name)
     }
 
     fn object(&self, name: &str, ty: &Type, schema_version: i64) -> Option<Value> {
-        let portable = PortableState::from_private(&self.modules.private(name)?)?;
+        let portable = PortableState::from_private(&self.parts.private(name)?)?;
         (portable.schema_version == schema_version)
             .then(|| json::decode_typed(&portable.attributes, ty).ok())?
     }
@@ -159,6 +160,6 @@ impl Lookup for SkippedObjects {
     }
 
     fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
-        self.modules.attribute(resource, attribute)
+        self.parts.attribute(resource, attribute)
     }
 }
