@@ -46,6 +46,11 @@ pub(crate) fn overview(stack: &StackName, summary: &v1::PreviewSummary) -> Strin
         out += &format!("{}: {}\n", name(stack, reader), verdict(reader));
         let resources = reader.plan.iter().flat_map(|plan| &plan.resources);
         out.extend((resources.filter_map(markdown::destruction)).map(|line| format!("  {line}")));
+        let deferred = reader.deferred.iter().map(|block| text::one_line(block));
+        out.extend(deferred.map(|block| format!("  {block} (its objects may be deleted)\n")));
+        let unrelated = reader.unrelated.iter().flat_map(|plan| &plan.resources);
+        let unrelated = unrelated.filter_map(markdown::destruction);
+        out.extend(unrelated.map(|line| format!("  unrelated: {line}")));
     }
     out
 }
@@ -126,7 +131,8 @@ fn section(stack: &StackName, reader: &v1::Reader) -> String {
     if !reader.sources.is_empty() {
         out += &paragraph(&reads(stack, reader), 2);
     }
-    if !reader.problem.is_empty() {
+    // The problem of an invalid source only repeats its first error.
+    if !reader.problem.is_empty() && reader.warnings.iter().all(|it| it.severity != "error") {
         let problem = text::one_line(&with_addresses(&reader.problem));
         out += &paragraph(&format!("problem: {problem}"), 2);
     }
@@ -141,6 +147,7 @@ fn section(stack: &StackName, reader: &v1::Reader) -> String {
             &format!("Planned only once the outputs are known: {blocks}"),
             2,
         );
+        out += "  Their existing objects may then be replaced or DESTROYED.\n";
     }
     if let Some(plan) = reader.unrelated.as_ref().filter(has_actions) {
         let counts = text::one_line(&plan.changes);
@@ -149,6 +156,9 @@ fn section(stack: &StackName, reader: &v1::Reader) -> String {
             2,
         );
         out += &indent(&history::render_plan(plan));
+        out += &indent(&indent(&plan::destruction_warnings(&history::addressed(
+            plan,
+        ))));
     }
     out + &warnings(reader)
 }
@@ -167,7 +177,9 @@ fn warnings(reader: &v1::Reader) -> String {
             ("", _) | (_, 0) => String::new(),
             (file, line) => format!("{file}:{line}: "),
         };
-        let line = format!("{}: {place}{}", problem.severity, problem.message);
+        let mut line = format!("{}: {place}{}", problem.severity, problem.message);
+        let details = problem.rendered.lines().map(str::trim_start);
+        line.extend(details.filter_map(|it| Some(format!(": {}", it.strip_prefix("= ")?))));
         out += &paragraph(&text::truncated(&line, WARNING_CHARACTERS), 2);
     }
     if problems.len() > MAX_WARNINGS {

@@ -135,6 +135,8 @@ fn next_step(stack: &v1::Stack, is_stored: bool) -> String {
         }
         // The stored source still has the references to a deleted stack.
         _ if is_stored && !has_lost_source => format!("run `anneal apply --stored --stack {name}`"),
+        // A listing does not tell the language either.
+        true if stack.operations.is_empty() => "apply the stack again".to_owned(),
         true => format!("run `anneal apply FILE --stack {name}` with the stack's template"),
         false => format!("run `anneal apply --stack {name}` in the configuration's directory"),
     };

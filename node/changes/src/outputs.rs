@@ -52,6 +52,7 @@ pub fn document(stack: Option<u64>, outputs: Option<Vec<v1::PlannedOutput>>) -> 
         stack_id: stack.unwrap_or_default(),
         is_destroyed: outputs.is_none(),
         outputs: outputs.unwrap_or_default(),
+        ..Default::default()
     };
     (Kind::Outputs, planned.encode_to_vec())
 }

@@ -11,6 +11,7 @@ use crate::client_error::failure;
 use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
+use crate::flags::change::WhenOutOfDate;
 use crate::flags::terraform::PlanFlags;
 use crate::select::target::Target;
 
@@ -29,6 +30,10 @@ impl ChangeArgs {
         argument: Option<&str>,
         flags: &PlanFlags,
     ) -> Outcome<Source> {
+        if self.options.when_out_of_date == Some(WhenOutOfDate::Review) && !ctx.has_endpoints() {
+            let problem = "--when-out-of-date review needs a cluster: pass --endpoints";
+            return Err(Failure::Usage(problem.into()));
+        }
         let Some(name) = self.selection.stack.as_ref().filter(|_| self.stored) else {
             let target = self.selection.target(ctx, argument, self.destroy).await?;
             return Ok(Source::Target(target));

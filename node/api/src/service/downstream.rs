@@ -14,7 +14,8 @@ use anneal_changes::configuration::RunRecord;
 use anneal_changes::submission::{
     CurrentStack, Language, ReceivedSubmission, StackReader as _, SubmitError, current_stack,
 };
-use anneal_definition::{ParameterValues, source_stack::SourceStack};
+use anneal_definition::ParameterValues;
+use anneal_definition::source_stack::{RECORD_PREFIX, SourceStack};
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 use anneal_statemachine::{access::Role, id::StackId, level::Feature};
 use futures_util::{StreamExt as _, stream};
@@ -46,6 +47,19 @@ struct Reading {
 impl Reading {
     fn records(&self) -> Vec<SourceStack> {
         SourceStack::load_all(&self.parameters).collect()
+    }
+
+    /// Lets the reader's plan find `source`, the stack `name`, even if that stack does not exist yet.
+    fn address(&self, name: &Name, mut source: v1::PlannedSource) -> v1::PlannedSource {
+        let references = (self.parameters.keys()).filter_map(|key| key.strip_prefix(RECORD_PREFIX));
+        let references = references.filter(|reference| {
+            SourceStack::load(reference, &self.parameters)
+                .is_some_and(|it| source_name(&it) == *name)
+        });
+        source.references = references.map(str::to_owned).collect();
+        let (namespace, name) = name.clone();
+        source.name = Some(v1::SourceName { namespace, name });
+        source
     }
 
     fn entry(&self, changes: impl Iterator<Item = v1::ChangedSource>) -> v1::Reader {
@@ -267,18 +281,20 @@ impl<'a> Walk<'a> {
         if reader.sources.is_empty() {
             return None;
         }
-        let recorded = sources.values().map(|(planned, records)| {
+        let recorded = sources.iter().map(|(name, (planned, records))| {
             let mut parts = records
                 .iter()
                 .map(|it| outputs::recorded(it, planned.source.stack_id));
             let mut merged = parts.next().unwrap_or_default();
             merged.outputs.extend(parts.flat_map(|part| part.outputs));
-            merged
+            reading.address(name, merged)
         });
+        let planned = (sources.iter())
+            .map(|(name, (planned, records))| reading.address(name, planned.used_by(records)));
         Some(Ok(Job {
             root: self.root,
             reader,
-            planned_sources: Vec::from_iter(sources.values().map(|it| it.0.used_by(&it.1))),
+            planned_sources: planned.collect(),
             recorded_sources: recorded.collect(),
             last_run: RunRecord::load(&reading.parameters),
             credentials: (self.credentials).filter(|_| self.trusted.contains(&reading.stack.id)),

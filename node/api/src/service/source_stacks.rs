@@ -57,6 +57,15 @@ pub(super) fn decode(source: &v1::PlannedSource, reads_secrets: bool) -> SourceO
     outputs.map(|it| (it.name.clone(), decode(it))).collect()
 }
 
+/// Returns the planned outputs of the stack that `reference` will name once it is created.
+fn planned_new_stack(header: &v1::SubmitHeader, reference: &str) -> Option<SourceStack> {
+    let mut new = header.planned_sources.iter().filter(|it| it.stack_id == 0);
+    let planned = new.find(|it| it.references.iter().any(|it| it == reference))?;
+    let v1::SourceName { namespace, name } = planned.name.clone()?;
+    let outputs = decode(planned, has_role(header, Role::Operator, &namespace));
+    Some(SourceStack::new(namespace, name, 0, outputs))
+}
+
 impl OutputReader for Api {
     fn read(
         &self,
@@ -67,6 +76,10 @@ impl OutputReader for Api {
             let message = "reading the outputs of another stack requires a higher cluster feature \
                            level: run `anneal cluster upgrade` first";
             return Err(message.to_owned());
+        }
+        let (SourceSelector::Reference(text) | SourceSelector::Backend(text)) = selector;
+        if let Some(source) = planned_new_stack(header, text) {
+            return Ok(Some(source));
         }
         let found = match selector {
             SourceSelector::Reference(reference) => self.find_by_reference(header, reference),

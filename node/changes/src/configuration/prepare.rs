@@ -229,6 +229,15 @@ impl ConfigurationSources<'_> {
         let (replica, header, base) = (self.replica, &job.received.header, job.base.clone());
         plan.summary.base_revision = stack.map_or(0, |stack| stack.revision);
         if plan.record.is_empty() {
+            let refusal = (base.iter().filter(|_| !header.planned_sources.is_empty()))
+                .find_map(|it| check_protection(it, &header.name, &plan, false).err());
+            plan.summary
+                .warnings
+                .extend(refusal.map(|refusal| v1::Problem {
+                    severity: "warning".to_owned(),
+                    message: format!("the apply would be rejected: {refusal}"),
+                    ..Default::default()
+                }));
             // This is a display-only plan: without `plan.record`, an apply could not be verified.
             // Return an empty `Difference` for a preview, and reject an apply.
             return match job.purpose {

@@ -211,9 +211,10 @@ impl PlanSources<'_> {
         let imported = import_by_id::imported_ids(&prepared.difference);
         let refresh = self.default_refresh(header, &prepared);
         let stack = base.map(|base| base.id.0);
-        let outputs = match header.returns_outputs {
-            true => planned_outputs::declared(replica, header, &prepared)?,
-            false => None,
+        let outputs = if header.returns_outputs {
+            planned_outputs::declared(replica, header, &prepared)?
+        } else {
+            None
         };
         let wanted = outputs.as_deref().unwrap_or_default();
         let (record, plan) = self.plan(received, prepared, refresh, wanted)?;

@@ -90,6 +90,12 @@ impl PlanArgs {
                 "--pass-to needs a cluster: pass --endpoints".into(),
             ));
         }
+        if self.downstream && !ctx.has_endpoints() {
+            crate::output::note(
+                "warning: without a cluster, --downstream finds only the readers in this local \
+                 state, and none in other directories",
+            );
+        }
         let (name, flags) = (self.name.as_deref(), &self.configuration);
         let has_changes = match self.change.source(ctx, name, flags).await? {
             Source::Stored(request) => Box::pin(self.plan_stored(ctx, *request)).await?,

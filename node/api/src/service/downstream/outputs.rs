@@ -22,8 +22,8 @@ pub(super) fn recorded(record: &SourceStack, stack_id: u64) -> v1::PlannedSource
     });
     v1::PlannedSource {
         stack_id,
-        is_destroyed: false,
         outputs: outputs.collect(),
+        ..Default::default()
     }
 }
 
@@ -110,8 +110,8 @@ mod tests {
         };
         v1::PlannedSource {
             stack_id: 7,
-            is_destroyed: false,
             outputs: outputs.iter().map(output).collect(),
+            ..Default::default()
         }
     }
 

@@ -351,8 +351,20 @@ impl<'a> SourceStacks<'a> {
             None
         };
         values.append(&mut records);
+        self.store_partly_applied(values);
         values.extend(backend.map(|it| (BACKEND.to_owned(), hidden(it.into()))));
         self.request.stack.and(note).map(str::to_owned)
+    }
+
+    /// Adds a second record for each stack whose new outputs have reached only some resources. Any
+    /// later value differs from one of the two records, so the stack stays out of date.
+    fn store_partly_applied(&self, values: &mut ParameterValues) {
+        for (reference, source) in self.read.borrow().iter() {
+            let kept = SourceStack::load(reference, values);
+            if kept.is_some_and(|it| it.id != source.id || it.changes(source.outputs()).is_some()) {
+                source.store(&format!("{reference} (partly applied)"), values);
+            }
+        }
     }
 
     fn own_backend(&self) -> Option<String> {

@@ -200,6 +200,58 @@ fn drift_of_a_reader_is_shown_apart_and_stays_unrepaired() {
 }
 
 #[test]
+fn recreated_source_is_previewed_in_both_languages() {
+    let project = linked("default");
+    let template = DNS
+        .replace("default/billing", "net")
+        .replace("database", "label");
+    apply_template(&project, "web", &template, &[]);
+    project.ok(&["destroy", "--yes", "../net"]);
+    let plan = plan_net(&project.anneal(), "--downstream -var label=new");
+    let readers = readers(&plan);
+    assert_eq!(
+        readers[0],
+        "billing changed replace terraform_data.database"
+    );
+    assert!(
+        readers[1].starts_with("web changed") && readers[1].contains("update record"),
+        "{plan:#}"
+    );
+}
+
+#[test]
+fn reader_that_applied_an_output_in_part_is_affected_by_its_old_value() {
+    let project = linked("default");
+    apply_sibling(&project, "net", NET, &["-var=label=new"]);
+    project.ok(&[
+        "apply",
+        "--yes",
+        "../billing",
+        "-target=terraform_data.database",
+    ]);
+    let plan = plan_net(&project.anneal(), "--downstream");
+    assert_eq!(
+        readers(&plan),
+        ["billing changed update terraform_data.database"]
+    );
+    apply_sibling(&project, "net", NET, &[]);
+    assert_eq!(show(&project, "billing")["out_of_date"][0]["name"], "net");
+    project.ok(&["apply", "--yes", "../billing"]);
+    assert_eq!(show(&project, "billing")["out_of_date"], json!([]));
+}
+
+#[test]
+fn replacement_in_a_protected_reader_is_announced_as_rejected() {
+    let project = linked("default");
+    project.ok(&["apply", "--yes", "../billing", "--protect"]);
+    let plan = plan_net(&project.anneal(), "--downstream -var range=10.2");
+    assert_contains(
+        &plan["readers"][0]["warnings"].to_string(),
+        "would be rejected",
+    );
+}
+
+#[test]
 fn cycle_is_reported() {
     let project = linked("default");
     let body = r#"resource "terraform_data" "rule" { input = READ.database }"#;

@@ -200,7 +200,7 @@ fn programs_run_from_the_stored_source_unless_it_had_ignored_files() {
     project.write("../.git/HEAD", "");
     project.write("../.gitignore", "/*\n!/app\n!/net\ndist");
     let script = "#!/bin/sh\necho \"$1\" >> log; cat log dist/app\n";
-    anneal_test_support::write_executable(project.path("run.sh"), script.to_owned());
+    anneal_test_support::write_executable(project.path("run.sh"), script);
     project.write("dist/app", "built");
     project.apply();
     let anneal = elsewhere(&project);
