@@ -131,8 +131,7 @@ fn section(stack: &StackName, reader: &v1::Reader) -> String {
     if !reader.sources.is_empty() {
         out += &paragraph(&reads(stack, reader), 2);
     }
-    // The problem of an invalid source only repeats its first error.
-    if !reader.problem.is_empty() && reader.warnings.iter().all(|it| it.severity != "error") {
+    if !reader.problem.is_empty() {
         let problem = text::one_line(&with_addresses(&reader.problem));
         out += &paragraph(&format!("problem: {problem}"), 2);
     }
@@ -171,15 +170,17 @@ fn indent(lines: &str) -> String {
 fn warnings(reader: &v1::Reader) -> String {
     let mut problems = Vec::from_iter(&reader.warnings);
     problems.sort_by_key(|problem| problem.severity != "error");
+    // `reader.problem` already has the first error.
+    if (problems.first()).is_some_and(|it| reader.problem.contains(&it.message)) {
+        problems.remove(0);
+    }
     let mut out = String::new();
     for problem in problems.iter().take(MAX_WARNINGS) {
         let place = match (problem.source.as_str(), problem.line) {
             ("", _) | (_, 0) => String::new(),
             (file, line) => format!("{file}:{line}: "),
         };
-        let mut line = format!("{}: {place}{}", problem.severity, problem.message);
-        let details = problem.rendered.lines().map(str::trim_start);
-        line.extend(details.filter_map(|it| Some(format!(": {}", it.strip_prefix("= ")?))));
+        let line = format!("{}: {place}{}", problem.severity, problem.message);
         out += &paragraph(&text::truncated(&line, WARNING_CHARACTERS), 2);
     }
     if problems.len() > MAX_WARNINGS {

@@ -127,19 +127,27 @@ fn next_step(stack: &v1::Stack, is_stored: bool) -> String {
     };
     let name = qualified(&stack.name);
     let has_lost_source = stack.out_of_date.iter().any(|it| it.change == "deleted");
-    let command = match stack.language.is_empty() {
+    let stored = format!("run `anneal apply --stored --stack {name}`");
+    let mut command = match stack.language.is_empty() {
         _ if stack.out_of_date.is_empty() => return String::new(),
         _ if !stack.open_review.is_empty() => {
             let id = qualified(&stack.open_review);
             return format!("a review is open: run `anneal review show {id}`");
         }
-        // The stored source still has the references to a deleted stack.
-        _ if is_stored && !has_lost_source => format!("run `anneal apply --stored --stack {name}`"),
-        // A listing does not tell the language either.
-        true if stack.operations.is_empty() => "apply the stack again".to_owned(),
+        // A listing does not tell the language.
+        true if is_stored && stack.operations.is_empty() => {
+            if !has_lost_source {
+                return stored;
+            }
+            "apply the stack again".to_owned()
+        }
         true => format!("run `anneal apply FILE --stack {name}` with the stack's template"),
         false => format!("run `anneal apply --stack {name}` in the configuration's directory"),
     };
+    // The stored source still has the references to a deleted stack.
+    if is_stored && !has_lost_source {
+        command = format!("{stored}, or {command}");
+    }
     if has_lost_source {
         format!(
             "recreate the deleted stack or remove the references to its outputs, then \

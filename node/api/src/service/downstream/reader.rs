@@ -52,8 +52,11 @@ impl Api {
             Ok(preview) => preview,
             Err(error) => {
                 let detail = v1::ErrorDetail::decode(error.details()).unwrap_or_default();
+                let first = detail.problems.iter().find(|it| it.severity == "error");
+                let mut problem = error.message().to_owned();
+                problem.extend(first.and_then(explanation).map(|it| format!(": {it}")));
                 reader.warnings = detail.problems;
-                return (failed(reader, error.message().to_owned()), None);
+                return (failed(reader, problem), None);
             }
         };
         let Preview {
@@ -165,6 +168,12 @@ impl Api {
         }
         Ok(preview)
     }
+}
+
+/// Returns the last note of a rendered Terraform diagnostic, which gives its cause.
+fn explanation(problem: &v1::Problem) -> Option<&str> {
+    let mut lines = problem.rendered.lines().rev();
+    lines.find_map(|line| line.trim_start().strip_prefix("= "))
 }
 
 pub(super) fn failed(reader: v1::Reader, problem: String) -> v1::Reader {

@@ -19,7 +19,7 @@ const MAIN: &str = r#"«|
 variable "label" {}
 variable "secret" { sensitive = true }
 provider "rehearsal" { endpoint = "@ENDPOINT@" }
-data "rehearsal_thing" "outside" { name = «"outside"|rehearsal_thing.record["r1"].name» }
+data "rehearsal_thing" "outside" { name = "outside«|${substr(rehearsal_thing.record["r1"].id, 0, 0)}»" }
 locals {
   settings = jsondecode(file("${path.module}/records.json"))
   records  = { for n in range(local.settings.size) : "r${n}" => (local.settings.ttl + «0|1») }

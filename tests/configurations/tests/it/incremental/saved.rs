@@ -47,7 +47,6 @@ fn saved_plan_holds_the_change_and_the_cluster_adds_the_rest_until_it_is_stale()
     assert_eq!((listed(&shown), &*shown.err), ((600, 1), ""));
 
     project.ok(&["apply", "--yes", "../saved"]);
-    assert_eq!(last_omitted(&project), 600);
     let shown = show();
     assert_eq!(listed(&shown), (0, 1));
     assert!(

@@ -159,7 +159,7 @@ fn example_templates_do_what_their_downstream_plan_announces() {
     for name in ["network", "billing", "shop", "dns"] {
         project.ok(&["apply", "--yes", &format!("{example}/{name}.yaml")]);
     }
-    let change = [&format!("{example}/network.yaml"), "-P", "cidr=10.2.0.0/16"];
+    let change = [&format!("{example}/network.yaml"), "-p", "cidr=10.2.0.0/16"];
     let json = |args: &[&str]| -> Value { project.anneal().json(args).unwrap() };
     let plan = json(&[&["plan", "--downstream"], &change[..]].concat());
     let expected = [
@@ -237,7 +237,7 @@ fn reader_that_applied_an_output_in_part_is_affected_by_its_old_value() {
     apply_sibling(&project, "net", NET, &[]);
     assert_eq!(show(&project, "billing")["out_of_date"][0]["name"], "net");
     project.ok(&["apply", "--yes", "../billing"]);
-    assert_eq!(show(&project, "billing")["out_of_date"], json!([]));
+    assert_eq!(show(&project, "billing")["out_of_date"], Value::Null);
 }
 
 #[test]
@@ -304,7 +304,7 @@ fn planner_cannot_choose_the_inputs_of_a_reader_that_stores_secrets() {
         .replace("database", "label");
     let hidden = format!("{template}parameters: {{ key: {{ type: string, hidden: true }} }}");
     apply_template(&project, "c", &template, &[]);
-    apply_template(&project, "d", &hidden, &["-P", "key=swordfish"]);
+    apply_template(&project, "d", &hidden, &["-p", "key=swordfish"]);
     project.ok(&["namespace", "set", "default", "--preset", "restricted"]);
     let plan = plan_net(
         &with_token(&project, "--role planner"),
