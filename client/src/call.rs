@@ -158,6 +158,17 @@ impl Caller {
                         return Ok(value);
                     }
                     Err(AttemptError::Final(error)) => {
+                        // A member refuses an argument without the log, where an earlier attempt
+                        // may still be waiting for its commit.
+                        let is_inconclusive = maybe_applied
+                            && matches!(effect, SideEffect::Mutation(_))
+                            && error
+                                .refusal()
+                                .is_some_and(|it| it.reason == "invalid_argument");
+                        if is_inconclusive {
+                            attempts.record(&address, error.to_string(), false);
+                            return Err(exhausted_error(effect, true, attempts));
+                        }
                         self.set_preferred_endpoint(address);
                         return Err(error);
                     }

@@ -58,3 +58,23 @@ async fn submission_that_had_compiled_is_sent_again() {
     assert_eq!(result.unwrap().revision, 1);
     assert_eq!(received, ["inquiry", "web.yaml"]);
 }
+
+#[tokio::test]
+async fn refused_retry_does_not_prove_that_the_first_attempt_failed() {
+    for is_unknown in [true, false] {
+        let lost = crate::fake::unavailable("no_quorum", "", is_unknown);
+        let member = FakeMember::start(Script {
+            submit: [lost, rejection("invalid_argument")].into(),
+            ..Default::default()
+        });
+        let member = member.await;
+        let client = Client::connect(&member.address).unwrap();
+        let submission = Submission::up(StackName::new("web"), "web.yaml", "resources: {}");
+        let error = client.submit(&submission).await.unwrap_err();
+        assert_eq!(
+            matches!(error, Error::OutcomeUnknown { .. }),
+            is_unknown,
+            "{error}"
+        );
+    }
+}

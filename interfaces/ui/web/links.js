@@ -90,6 +90,8 @@ function changedSources(stack) {
         ? ` has new values for ${source.outputs.join(", ")}. `
         : " has new outputs. ",
   ]);
+  if (stack.out_of_date.some((source) => source.change === "deleted"))
+    return [...changes, "Create it again, or remove the references to its outputs."];
   const namespace = stack.namespace === "default" ? "" : ` --namespace ${stack.namespace}`;
   const input = stack.operations.includes("apply_stored") ? "--stored " : stack.language ? "" : "FILE ";
   const command = `anneal apply ${input}--stack ${stack.name}${namespace}`;

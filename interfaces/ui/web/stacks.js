@@ -63,7 +63,8 @@ export function stacksPage(signal) {
   orders.value = filters.order || "status";
   const statuses = el("div", { class: "choices", role: "group", "aria-label": "Status" });
   const state = el("div", { class: "state", role: "status" });
-  const links = el("a", { class: "button", href: "/ui/links", hidden: true }, "Linked stacks");
+  const links = el("a", { class: "button", href: "/ui/links" }, "Linked stacks");
+  const title = el("h1", { tabindex: "-1" }, "Stacks");
   const canCreate = hasRole("operator") || (ownNamespaces() ?? []).some((it) => hasRole("operator", it));
 
   const element = el(
@@ -72,8 +73,7 @@ export function stacksPage(signal) {
     el(
       "div",
       { class: "head" },
-      el("h1", { tabindex: "-1" }, "Stacks"),
-      links,
+      title,
       canCreate ? el("a", { class: "button main", href: "/ui/new" }, "New stack") : null,
     ),
     el("div", { class: "tools" }, search, namespaces, orders, statuses),
@@ -144,7 +144,8 @@ export function stacksPage(signal) {
 
   function draw() {
     const all = [...stacks.values()];
-    links.hidden = !all.some((stack) => stack.sources.length > 0);
+    if (!all.some((stack) => stack.sources.length > 0)) links.remove();
+    else if (!links.parentNode) title.after(links);
     const q = filters.q.trim().toLowerCase();
     const matchesFilters = (/** @type {Stack} */ stack) =>
       (!filters.namespace || stack.namespace === filters.namespace) &&

@@ -81,7 +81,12 @@ impl Changed {
         loop {
             match self.receiver.try_recv() {
                 Ok(changes) if !changes.all => {
-                    (self.stacks.iter_mut()).for_each(|it| it.extend(changes.names.keys()));
+                    // Only an event tells that a stack is gone.
+                    let events = changes.events.iter().filter(|it| it.resource.is_none());
+                    let stacks = events.filter_map(|event| event.stack);
+                    if let Some(changed) = &mut self.stacks {
+                        changed.extend(stacks.chain(changes.names.keys().copied()));
+                    }
                     self.stacks.take_if(|it| it.len() > MAX_CHANGED);
                 }
                 Ok(_) | Err(TryRecvError::Lagged(_)) => self.stacks = None,

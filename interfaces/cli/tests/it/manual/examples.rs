@@ -148,11 +148,12 @@ fn execute(page: &str, directory: &Path) -> String {
     blocks.join("```")
 }
 
-/// Removes the parts that depend on timing or on the machine: events and progress notes, plan ids,
+/// Removes the parts that depend on timing or on the machine: events and progress notes, ids,
 /// the roles and log positions of members, and column widths.
 fn normalize(page: &str) -> Vec<String> {
     let progress = Regex::new(r"^(\d{4}-\d\d-\d\dT|\d+ of \d+ settled|note: refreshing)").unwrap();
-    let page = Regex::new("[0-9a-f]{32}").unwrap().replace_all(page, "ID");
+    let id = Regex::new("[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4,12}){4}").unwrap();
+    let page = id.replace_all(page, "ID");
     let member = Regex::new(r"(?m)^(\d +127\.0\.0\.1:\d+) .*$").unwrap();
     let page = member.replace_all(&page, "$1");
     let squeeze = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");

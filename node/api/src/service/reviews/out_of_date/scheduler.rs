@@ -166,10 +166,14 @@ impl<'a> Scheduler<'a> {
     }
 
     fn note_stack(&mut self, state: &StateMachine, id: StackId) {
-        if let Some(stack) = state.stack(id).filter(|it| !is_applying(state, it)) {
-            let name = (stack.row.namespace.clone(), stack.row.name.clone());
-            self.changed.insert(id, name);
-        }
+        let name = match (state.stack(id), state.deleted_stack(id)) {
+            (Some(stack), _) if is_applying(state, &stack) => return,
+            (Some(stack), _) => (stack.row.namespace.clone(), stack.row.name.clone()),
+            (None, Some(deleted)) => (deleted.namespace.clone(), deleted.name.clone()),
+            // The name is gone, so any reader may have lost a source.
+            (None, None) => return self.due.extend(self.readers.keys()),
+        };
+        self.changed.insert(id, name);
     }
 
     fn note_record(&mut self, state: &StateMachine, key: &RecordKey) {
