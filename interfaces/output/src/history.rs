@@ -3,7 +3,7 @@
 use anneal_client::v1;
 use serde::Serialize;
 
-use super::plan_json::PlannedResource;
+use super::plan_json::RecordedPlan;
 use super::{plan, text};
 
 /// Number of digits that identify a commit in a table.
@@ -99,24 +99,6 @@ pub(crate) fn addressed(plan: &v1::RecordedPlan) -> Vec<v1::PreviewResource> {
         name: crate::address::with_addresses(&resource.name).into_owned(),
         ..resource.clone()
     }))
-}
-
-/// JSON representation of the plan that a revision or a closed review keeps.
-#[derive(Debug, Serialize)]
-pub(crate) struct RecordedPlan {
-    changes: String,
-    resources: Vec<PlannedResource>,
-    omitted: u64,
-}
-
-impl From<v1::RecordedPlan> for RecordedPlan {
-    fn from(plan: v1::RecordedPlan) -> Self {
-        Self {
-            changes: plan.changes,
-            resources: plan.resources.into_iter().map(Into::into).collect(),
-            omitted: plan.omitted,
-        }
-    }
 }
 
 /// JSON representation of a revision.

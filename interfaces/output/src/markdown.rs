@@ -5,7 +5,7 @@
 
 use anneal_client::{StackName, v1};
 
-use super::{address, plan, readers, review, text};
+use super::{plan, readers, review, text};
 
 /// Maximum size of the plan's text, in bytes. GitHub accepts comments of 65,536 characters.
 const MAX_TEXT_BYTES: usize = 50_000;
@@ -26,7 +26,7 @@ pub fn plan(
     };
     // The names of stacks and namespaces contain no backtick.
     let mut out = format!("### Plan for `{stack}`: {changes}\n\n");
-    let destroyed = String::from_iter(resources.iter().filter_map(destruction));
+    let destroyed = String::from_iter(resources.iter().filter_map(readers::destruction));
     let warnings = summary.warnings.iter();
     let warnings = String::from_iter(warnings.map(|warning| format!("{}\n", warning.message)));
     let lists = [
@@ -71,21 +71,6 @@ pub fn review(details: &v1::ReviewDetails) -> String {
         resources,
         &review::render_without_readers(details),
     )
-}
-
-/// Returns a line for `resource` if the plan may destroy one of its objects.
-pub(crate) fn destruction(resource: &v1::PreviewResource) -> Option<String> {
-    let effect = match resource.action.as_str() {
-        _ if resource.nests => return None,
-        "delete" => "deleted",
-        _ if resource.may_be_replaced => "may be replaced",
-        "replace" => "replaced",
-        _ if resource.may_be_deleted => "may be deleted",
-        _ if resource.delete_replaced > 0 => "its replaced object is deleted",
-        _ => return None,
-    };
-    let name = text::one_line(&address::with_addresses(&resource.name));
-    Some(format!("{name} ({effect})\n"))
 }
 
 /// Returns `content` in a code block, followed by a warning if `content` exceeds `limit` bytes.

@@ -5,7 +5,6 @@ use anneal_client::{StackName, v1};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::history::RecordedPlan;
 use super::json::{ChangedSource, Problem, value};
 use super::text::non_empty;
 use super::{plan, text};
@@ -110,6 +109,24 @@ impl From<v1::Reader> for Reader {
             unrelated: reader.unrelated.map(Into::into),
             deferred: reader.deferred,
             warnings: reader.warnings.into_iter().map(Into::into).collect(),
+        }
+    }
+}
+
+/// JSON representation of the plan that a revision or a closed review keeps.
+#[derive(Debug, Serialize)]
+pub(crate) struct RecordedPlan {
+    changes: String,
+    resources: Vec<PlannedResource>,
+    omitted: u64,
+}
+
+impl From<v1::RecordedPlan> for RecordedPlan {
+    fn from(plan: v1::RecordedPlan) -> Self {
+        Self {
+            changes: plan.changes,
+            resources: plan.resources.into_iter().map(Into::into).collect(),
+            omitted: plan.omitted,
         }
     }
 }

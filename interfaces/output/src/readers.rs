@@ -7,7 +7,7 @@ use anneal_client::{StackName, v1};
 
 use super::address::with_addresses;
 use super::columns::paragraph;
-use super::{history, markdown, plan, text};
+use super::{history, plan, text};
 
 pub(crate) const TITLE: &str = "Stacks that read the changed outputs";
 
@@ -45,14 +45,29 @@ pub(crate) fn overview(stack: &StackName, summary: &v1::PreviewSummary) -> Strin
     for reader in &summary.readers {
         out += &format!("{}: {}\n", name(stack, reader), verdict(reader));
         let resources = reader.plan.iter().flat_map(|plan| &plan.resources);
-        out.extend((resources.filter_map(markdown::destruction)).map(|line| format!("  {line}")));
+        out.extend((resources.filter_map(destruction)).map(|line| format!("  {line}")));
         let deferred = reader.deferred.iter().map(|block| text::one_line(block));
         out.extend(deferred.map(|block| format!("  {block} (its objects may be deleted)\n")));
         let unrelated = reader.unrelated.iter().flat_map(|plan| &plan.resources);
-        let unrelated = unrelated.filter_map(markdown::destruction);
+        let unrelated = unrelated.filter_map(destruction);
         out.extend(unrelated.map(|line| format!("  unrelated: {line}")));
     }
     out
+}
+
+/// Returns a line for `resource` if the plan may destroy one of its objects.
+pub(crate) fn destruction(resource: &v1::PreviewResource) -> Option<String> {
+    let effect = match resource.action.as_str() {
+        _ if resource.nests => return None,
+        "delete" => "deleted",
+        _ if resource.may_be_replaced => "may be replaced",
+        "replace" => "replaced",
+        _ if resource.may_be_deleted => "may be deleted",
+        _ if resource.delete_replaced > 0 => "its replaced object is deleted",
+        _ => return None,
+    };
+    let name = text::one_line(&with_addresses(&resource.name));
+    Some(format!("{name} ({effect})\n"))
 }
 
 /// Returns the name of a stack, with its `namespace` unless that is `home`.
@@ -171,7 +186,9 @@ fn warnings(reader: &v1::Reader) -> String {
     let mut problems = Vec::from_iter(&reader.warnings);
     problems.sort_by_key(|problem| problem.severity != "error");
     // `reader.problem` already has the first error.
-    if (problems.first()).is_some_and(|it| reader.problem.contains(&it.message)) {
+    if (problems.first())
+        .is_some_and(|it| it.severity == "error" && reader.problem.contains(&it.message))
+    {
         problems.remove(0);
     }
     let mut out = String::new();

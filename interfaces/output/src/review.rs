@@ -79,7 +79,7 @@ pub fn details_json(details: v1::ReviewDetails) -> Value {
         (value["text"], value["settings"]) = (json!(plan.text), json!(plan.settings));
     }
     if let Some(plan) = details.recorded_plan {
-        value["recorded_plan"] = json!(history::RecordedPlan::from(plan));
+        value["recorded_plan"] = json!(plan_json::RecordedPlan::from(plan));
     }
     let source =
         |it: &v1::TextPart| json!({"name": it.name, "text": String::from_utf8_lossy(&it.data)});

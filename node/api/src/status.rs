@@ -196,6 +196,12 @@ pub(crate) fn storage_error_status(error: impl std::fmt::Display) -> Status {
     to_status(SubmitError::storage(error))
 }
 
+/// Returns the last note of a rendered Terraform diagnostic, which gives its cause.
+pub(crate) fn explanation(problem: &v1::Problem) -> Option<&str> {
+    let mut lines = problem.rendered.lines().rev();
+    lines.find_map(|line| line.trim_start().strip_prefix("= "))
+}
+
 #[cfg(test)]
 mod tests {
     use anneal_changes::submission::InvalidTemplate;

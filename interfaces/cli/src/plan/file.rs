@@ -20,7 +20,6 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::computed::ComputedPlan;
-use super::directory::change::has_setting;
 use super::request::PlanRequest;
 use crate::exit::{Failure, Outcome};
 use crate::place;
@@ -290,7 +289,7 @@ impl SavedPlan {
         header.downstream = None;
         // A plan in Terraform's JSON format contains secrets, and `anneal apply FILE` would print
         // them. Save a one-line summary as the plan's text instead.
-        let text = if has_setting(request, |it| it.terraform_json) {
+        let text = if (header.configuration.iter()).any(|it| it.terraform_json) {
             format!("Plan: {}.\n", plan.summary.changes).into()
         } else {
             plan.document.clone()

@@ -1,4 +1,5 @@
 use super::*;
+use crate::markdown;
 
 fn network() -> StackName {
     StackName::within("default", "network")

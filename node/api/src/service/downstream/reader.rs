@@ -14,7 +14,7 @@ use tonic::Status;
 use super::take_outputs;
 use crate::access::permit::permission_denied;
 use crate::service::{Api, source_stacks::has_role};
-use crate::status::to_status;
+use crate::status::{explanation, to_status};
 
 /// A reader whose sources have been planned.
 pub(super) struct Job<'a> {
@@ -168,12 +168,6 @@ impl Api {
         }
         Ok(preview)
     }
-}
-
-/// Returns the last note of a rendered Terraform diagnostic, which gives its cause.
-fn explanation(problem: &v1::Problem) -> Option<&str> {
-    let mut lines = problem.rendered.lines().rev();
-    lines.find_map(|line| line.trim_start().strip_prefix("= "))
 }
 
 pub(super) fn failed(reader: v1::Reader, problem: String) -> v1::Reader {

@@ -166,8 +166,10 @@ fn requested_review_follows_the_outputs_and_respects_a_rejection() {
     chain.set_zone("a");
     chain.wait_for_states(&["stale", "rejected", "stale"]);
 
-    let plan = chain.run("plan ./app --when-out-of-date report");
-    assert!(plan.contains("when-out-of-date: review → report"), "{plan}");
+    chain.run("apply --yes ./app --when-out-of-date report");
+    chain.wait_for("stack show app", |stack| {
+        stack["review_when_out_of_date"] != true
+    });
 }
 
 #[test]

@@ -15,6 +15,7 @@ use crate::{
         Api,
         reviews::{create::Draft, request_record::RequestRecord},
     },
+    status::explanation,
 };
 
 /// A plan is abandoned after this time, because nobody else would interrupt it.
@@ -53,6 +54,7 @@ fn describe(error: &Status) -> String {
         if !text.contains(&problem.message) {
             text = format!("{text}; {}", problem.message);
         }
+        text.extend(explanation(problem).map(|cause| format!(": {cause}")));
     }
     text
 }
