@@ -22,7 +22,7 @@ pub(crate) struct OmittedValues {
     is_skippable: Vec<bool>,
     /// The values of the resources that have been read as a whole.
     whole: RefCell<BTreeMap<(NodeId, ModuleInstance), Value>>,
-    /// See [`Plan::omitted_copies`](crate::Plan::omitted_copies).
+    /// See [`PlannedChanges::omitted_copies`](crate::PlannedChanges::omitted_copies).
     pub(crate) copies: RefCell<BTreeSet<Part>>,
     /// Whether a read has failed. The plan must then fail too.
     pub(crate) has_failed: Cell<bool>,

@@ -45,7 +45,7 @@ pub struct Options {
     /// Trusts the prior state instead of reading the actual state of each object.
     pub skip_refresh: bool,
     /// Defers the blocks whose instances or providers are unknown until other changes are applied.
-    /// See [`Plan::deferred`](crate::Plan::deferred).
+    /// See [`PlannedChanges::deferred`](crate::PlannedChanges::deferred).
     pub allow_deferral: bool,
     /// An optional lookup that tells the planner which stored objects are up to date. Such an
     /// object needs no provider calls if its configuration is unchanged, and no refresh before a
@@ -53,8 +53,8 @@ pub struct Options {
     pub applied: Option<Arc<dyn AppliedConfigs>>,
     /// If set, enables incremental planning, and lists the parts that the caller expects
     /// to be unchanged. The plan skips the [interiors](crate::Interior) of those parts, and
-    /// fills in [`Plan::interiors`](crate::Plan::interiors). Cannot be combined with `targets` or
-    /// `destroy`. With `replace`, the list must be empty.
+    /// fills in [`PlannedChanges::interiors`](crate::PlannedChanges::interiors). Cannot be
+    /// combined with `targets` or `destroy`. With `replace`, the list must be empty.
     pub omitted: Option<Arc<Omitted>>,
     /// The provider configurations with which stored objects were last applied. The plan uses these
     /// only to delete or forget an object whose provider instance is no longer declared.
