@@ -7,6 +7,7 @@
 mod calls;
 mod identity;
 mod install;
+mod known_build;
 mod lock_file;
 mod plugin;
 mod pool;

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anneal_provider_core::{Failure, FailureClass, Values};
+use tokio::sync::OnceCell;
 
 use crate::diagnostics::{call_failure, format_problems};
 use crate::empty_plans::EmptyPlans;
@@ -15,7 +16,7 @@ use crate::schema::Schema;
 use crate::schema_cache::{FetchSchemasError, SchemaCache, SchemaKind};
 use crate::typed::configuration;
 use crate::value::ValueExt as _;
-use crate::wire::DynamicValue;
+use crate::wire::{DynamicValue, IdentitySchema};
 
 /// The placeholder for the configuration digest when connecting to a plugin that will not be
 /// configured. Such a plugin process can only report schemas and validate properties.
@@ -60,6 +61,8 @@ pub(crate) struct InstalledPlugin {
     /// The types whose lookup before a create has crashed the plugin.
     pub(crate) crashing_lookups: CheckedDigests,
     pub(crate) empty_plans: EmptyPlans,
+    /// The identity schemas that the first configured process has reported.
+    pub(crate) identities: OnceCell<Arc<BTreeMap<String, IdentitySchema>>>,
 }
 
 /// Returns the type name by which templates refer to a data source, such as `data.aws_ami` for
@@ -121,6 +124,7 @@ impl InstalledPlugin {
             current_states: CheckedDigests::default(),
             crashing_lookups: CheckedDigests::default(),
             empty_plans: EmptyPlans::default(),
+            identities: OnceCell::new(),
         })
     }
 

@@ -61,7 +61,7 @@ impl PluginSandbox {
         serde_json::to_vec(&self.process).unwrap_or_default()
     }
 
-    pub(crate) fn digest(&self) -> String {
+    pub fn digest(&self) -> String {
         digest([self.namespace.as_bytes(), &self.encode()])
     }
 }

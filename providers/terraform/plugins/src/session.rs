@@ -73,7 +73,7 @@ pub(crate) struct Connection {
     pub(crate) client: Client,
     /// The identity schema of each resource type that has one. In Terraform, an identity is the set
     /// of attributes that uniquely identifies a remote object.
-    pub(crate) identities: BTreeMap<String, IdentitySchema>,
+    pub(crate) identities: Arc<BTreeMap<String, IdentitySchema>>,
     /// The idempotency keys that this session has already acknowledged, to avoid duplicate
     /// requests. An acknowledgement lets the supervisor discard a call's stored response.
     acknowledge: Mutex<HashSet<String>>,
@@ -325,10 +325,16 @@ impl Sessions {
                         client.log_source(),
                     );
                 }
-                configure(&program, &client, &arguments).await?;
+                // A `.tf` plan has validated the configuration, which takes AWS a third as long as
+                // its start. An older plugin may need that call to set itself up.
+                let is_validated = scope.is_some() && !program.needs_schema_request();
+                configure(&program, &client, &arguments, is_validated).await?;
+                let identities =
+                    (program.identities).get_or_try_init(|| identity_schemas(&program, &client));
+                let identities = Arc::clone(identities.await?);
                 let session = Arc::new(Connection {
                     entry,
-                    identities: identity_schemas(&program, &client).await?,
+                    identities,
                     program,
                     client,
                     acknowledge: Mutex::default(),
@@ -476,12 +482,12 @@ fn working_directory(
 async fn identity_schemas(
     program: &InstalledPlugin,
     client: &Client,
-) -> Result<BTreeMap<String, IdentitySchema>, Failure> {
+) -> Result<Arc<BTreeMap<String, IdentitySchema>>, Failure> {
     match client.identity_schemas().await {
-        Ok(response) => Ok(response.identity_schemas),
+        Ok(response) => Ok(Arc::new(response.identity_schemas)),
         // Providers that are older than Terraform's resource identity feature reject this call.
         // Treat them as having no identity schemas.
-        Err(CallError::Refused { .. }) => Ok(BTreeMap::new()),
+        Err(CallError::Refused { .. }) => Ok(Arc::default()),
         Err(error) => Err(call_failure(&program.name, &error)),
     }
 }
@@ -500,20 +506,26 @@ async fn configure(
     program: &InstalledPlugin,
     client: &Client,
     config: &Value,
+    is_validated: bool,
 ) -> Result<(), Failure> {
     let name = &program.name;
     let refused = |reason: String| cannot_configure(program, &reason);
     let config = config.to_wire(&program.config_schema()?.block.implied_type());
     let config = config.map_err(|error| refused(error.to_string()))?;
-    let prepared = client.prepare_config(config).await;
-    let prepared = prepared.map_err(|error| call_failure(name, &error))?;
-    if let Some(provider_error) = error_summary(&prepared.diagnostics) {
-        return Err(refused(provider_error));
-    }
+    let config = if is_validated {
+        Some(config)
+    } else {
+        let prepared = client.prepare_config(config).await;
+        let prepared = prepared.map_err(|error| call_failure(name, &error))?;
+        if let Some(provider_error) = error_summary(&prepared.diagnostics) {
+            return Err(refused(provider_error));
+        }
+        prepared.config
+    };
     let configured = client
         .configure(&ConfigureRequest {
             terraform_version: TERRAFORM_VERSION.to_owned(),
-            config: prepared.config,
+            config,
             client_capabilities: None,
         })
         .await;

@@ -44,14 +44,19 @@ impl Call {
         reporter: &mut Reporter,
     ) -> Result<(), String> {
         reporter.check(self.schemas.cache.warnings())?;
-        if let Some(warnings) = self.session.accepted_config(config) {
+        let encoded = encode(config, &self.schema(SchemaKind::Config, "")?.ty)?;
+        let (session, capabilities) = (&self.session, self.schemas.cache.capabilities());
+        // An older plugin may need this call to set up each of its processes.
+        let process = (!capabilities.get_provider_schema_optional).then_some(session.started);
+        let environment = session.origin.environment();
+        let key = (session.build).key((&encoded.msgpack, &encoded.json, environment, process));
+        if let Some(warnings) = session.build.accepted_config(key) {
             return reporter.check(&warnings);
         }
-        let encoded = encode(config, &self.schema(SchemaKind::Config, "")?.ty)?;
         let response = self.client().prepare_config(encoded).await;
         let diagnostics = self.session.response(response).await?.diagnostics;
         reporter.check(&diagnostics)?;
-        self.session.remember_accepted_config(config, diagnostics);
+        session.build.remember_accepted_config(key, diagnostics);
         Ok(())
     }
 

@@ -87,6 +87,7 @@ impl Session {
             response => self.response(response).await.map(|it| it.identity_schemas),
         };
         Ok(self
+            .build
             .identities
             .get_or_try_init(request)
             .await?

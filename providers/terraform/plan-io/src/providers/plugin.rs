@@ -144,10 +144,12 @@ impl Plugin {
         let (session, lease) = match self.processes.take(&origin, config) {
             Some((session, lease)) => (session, Some(lease)),
             None => {
+                let key = schema_key(self.options.files.sandbox(), &package.sha256);
+                let build = self.processes.build(key);
                 let mut process = self.start(package, &origin).await?;
                 // Planning needs no writable host directory. The plugin is then not reused.
                 let lease = process.join_pool(&self.options.host_dir).ok();
-                (Arc::new(Session::new(process, origin)), lease)
+                (Arc::new(Session::new(process, origin, build)), lease)
             }
         };
         lock(&self.leases).extend(lease);

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::hash::Hash;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
@@ -15,6 +16,7 @@ use futures_util::future::join_all;
 use tokio::runtime::Runtime;
 
 use super::install::PluginOptions;
+use super::known_build::KnownBuild;
 use super::session::Session;
 use super::{Plugins, Requirements, StoredPluginBuilds, lock, new_runtime};
 
@@ -130,6 +132,12 @@ impl Origin {
         })
     }
 
+    /// Returns what determines the environment of the process.
+    pub(super) fn environment(&self) -> impl Hash {
+        let sandbox = self.sandbox.as_ref().map(PluginSandbox::digest);
+        (&self.variables, sandbox)
+    }
+
     /// Returns whether `earlier` ran the same plugin in the same directory for another plan.
     fn supersedes(&self, earlier: &Self) -> bool {
         (&self.sha256, self.directory) == (&earlier.sha256, earlier.directory)
@@ -143,6 +151,8 @@ pub(super) struct Processes {
     limits: PoolLimits,
     /// Each process with its expiry time, least recently used first.
     idle: Mutex<Vec<(Arc<Session>, Instant)>>,
+    /// By [`schema_key`](anneal_terraform::schema_key), which keeps namespaces apart.
+    builds: Mutex<BTreeMap<String, Arc<KnownBuild>>>,
     /// The Tokio runtime that runs the plugins. Always `Some` until `drop` takes the runtime.
     runtime: Option<Runtime>,
 }
@@ -152,8 +162,13 @@ impl Processes {
         Ok(Arc::new(Self {
             limits,
             idle: Mutex::default(),
+            builds: Mutex::default(),
             runtime: Some(new_runtime()?),
         }))
+    }
+
+    pub(super) fn build(&self, key: String) -> Arc<KnownBuild> {
+        Arc::clone(lock(&self.builds).entry(key).or_default())
     }
 
     pub(super) fn runtime(&self) -> &Runtime {

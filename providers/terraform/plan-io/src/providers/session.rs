@@ -1,27 +1,22 @@
 //! A running plugin process and the state that belongs to that process.
 
-use std::collections::BTreeMap;
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anneal_terraform::wire::{
-    CloseEphemeralResourceRequest, Diagnostic, IdentitySchema, RenewEphemeralResourceRequest,
-    RenewalTime, Severity,
+    CloseEphemeralResourceRequest, Diagnostic, RenewEphemeralResourceRequest, RenewalTime, Severity,
 };
 use anneal_terraform::{CallError, ChildPlugin, ReadSource};
 use anneal_tf_value::Value;
 use tokio::sync::OnceCell;
 
+use super::known_build::KnownBuild;
 use super::lock;
 use super::pool::Origin;
 use super::reads::KeptReads;
 
 /// How long a provider may take to renew or close an ephemeral resource.
 const EPHEMERAL_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Maximum number of entries in `Session::accepted_configs`. A plan validates each provider block
-/// up to twice: first with unknown variables, then with their values.
-const MAX_ACCEPTED_CONFIGS: usize = 64;
 
 /// A Terraform ephemeral resource, such as a temporary credential, that the provider has opened.
 /// Holds the request that will close the resource, and the time of its next renewal.
@@ -40,23 +35,17 @@ pub(super) struct Session {
     /// Set together with `config`. Passes the reads to the actions of a local command.
     pub(super) read_source: OnceLock<Option<ReadSource>>,
     pub(super) has_sent_schemas: OnceCell<()>,
-    /// Schemas for Terraform's resource identities, keyed by resource type. Fetched from the plugin
-    /// when an identity is first encoded or decoded.
-    pub(super) identities: OnceCell<BTreeMap<String, IdentitySchema>>,
+    pub(super) build: Arc<KnownBuild>,
     /// The diagnostics that the provider returned when it was configured. A process is configured
     /// only once.
     pub(super) configuration: OnceCell<Vec<Diagnostic>>,
     /// The open ephemeral resources, in the order of their opening.
     pub(super) ephemerals: Mutex<Vec<OpenEphemeral>>,
     pub(super) reads: Mutex<KeptReads>,
-    /// Cache of the provider configurations that passed validation, with their warnings, oldest
-    /// first. Validation is slow for AWS, because the plugin SDK also checks the schemas of all
-    /// resource types each time.
-    accepted_configs: Mutex<Vec<(Value, Vec<Diagnostic>)>>,
 }
 
 impl Session {
-    pub(super) fn new(process: ChildPlugin, origin: Origin) -> Self {
+    pub(super) fn new(process: ChildPlugin, origin: Origin, build: Arc<KnownBuild>) -> Self {
         Self {
             process,
             origin,
@@ -64,33 +53,16 @@ impl Session {
             config: OnceLock::new(),
             read_source: OnceLock::new(),
             has_sent_schemas: OnceCell::new(),
-            identities: OnceCell::new(),
+            build,
             configuration: OnceCell::new(),
             ephemerals: Mutex::default(),
             reads: Mutex::default(),
-            accepted_configs: Mutex::default(),
         }
     }
 
     /// Returns whether the process is unconfigured or has exactly this configuration.
     pub(super) fn accepts(&self, config: &Value) -> bool {
         self.config.get().is_none_or(|own| own == config)
-    }
-
-    /// If this plugin process has already validated `config` successfully, returns the cached
-    /// warnings from that validation. Otherwise returns `None`.
-    pub(super) fn accepted_config(&self, config: &Value) -> Option<Vec<Diagnostic>> {
-        let accepted = lock(&self.accepted_configs);
-        let (_, warnings) = accepted.iter().find(|(other, _)| other == config)?;
-        Some(warnings.clone())
-    }
-
-    pub(super) fn remember_accepted_config(&self, config: &Value, warnings: Vec<Diagnostic>) {
-        let mut accepted = lock(&self.accepted_configs);
-        if accepted.len() == MAX_ACCEPTED_CONFIGS {
-            accepted.remove(0);
-        }
-        accepted.push((config.clone(), warnings));
     }
 
     /// Converts the error of a call to a message, which includes the output of a crashed plugin.
