@@ -103,6 +103,8 @@ pub(crate) struct Api {
     pub(crate) observer: tokio_watch::Receiver<Option<Observer>>,
     /// Cached stack overviews, shared by all clients.
     pub(crate) overviews: OverviewCache,
+    /// Spares the redaction of a plan from reading every object again.
+    pub(crate) public_instances: redact::PublicInstances,
     /// Which stacks read which, and the Terraform states that they stand for.
     pub(crate) links: Links,
     /// Held while a review is stored, so that concurrent requests cannot exceed a limit together.
@@ -166,6 +168,7 @@ pub fn mount(
         submitter,
         observer,
         overviews: OverviewCache::default(),
+        public_instances: redact::PublicInstances::default(),
         review_insertions: Arc::default(),
         data_dir: context.data_dir,
         host: context.host,

@@ -20,6 +20,7 @@ mod messages;
 mod plans;
 mod responses;
 mod source;
+mod whole_stack;
 
 use std::{
     cell::RefCell,
@@ -44,6 +45,7 @@ use bytes::Bytes;
 use serde_json::Value;
 
 pub(super) use self::responses::{LoadingLookup, redact_watch};
+pub(crate) use self::whole_stack::PublicInstances;
 use self::{known_secrets::KnownSecrets, source::SourceScanner};
 use super::Api;
 use crate::access::disclosure::Disclosure;
@@ -93,6 +95,8 @@ struct Loaded {
 /// Cached state for one batch of a response. Valid only until the stack changes.
 #[derive(Default)]
 struct Batch {
+    /// Whether the stack is a Terraform configuration, whose modules have no hidden parameters.
+    is_configuration: bool,
     /// Retained revisions, newest first.
     revisions: Vec<Revision>,
     /// The oldest revision whose secrets the redactor can mask, and its time in Unix milliseconds.
@@ -137,8 +141,10 @@ impl Redactor {
         if self.loaded.borrow().secrets.len() > STREAM_SECRETS {
             self.loaded.take();
         }
+        let mut is_configuration = false;
         let history = self.replica.read(|state| {
             let row = state.stack(self.stack)?.row;
+            is_configuration = row.is_configuration();
             let past = state.revisions(self.stack);
             let past = past.map(|it| (it.revision, it.row.wall_ms, it.row.head, it.row.parameters));
             let mut history: Vec<_> = past.collect();
@@ -146,6 +152,7 @@ impl Redactor {
             Some(history)
         });
         let mut batch = Batch {
+            is_configuration,
             edges_left: BATCH_EDGES,
             ..Batch::default()
         };
@@ -233,14 +240,17 @@ impl Redactor {
 
     /// Loads the quoted secrets and the sensitive string attributes of an instance. Lists and maps
     /// are skipped: they are marked as a whole, but most of their strings are ordinary words and ids.
-    fn load_attributes(&self, instance: InstanceId, type_name: &str) {
+    /// Returns whether the instance has a secret.
+    fn load_attributes(&self, instance: InstanceId, type_name: &str) -> bool {
         let reader = self.replica.rows();
         let attributes = self.checked(reader.newest().attributes(instance));
         let attributes = attributes.into_iter().flatten();
         let quoted = self.checked(quoted::load(&reader.newest(), instance));
         let mut loaded = self.loaded.borrow_mut();
         (quoted.iter().flatten()).for_each(|secret| loaded.secrets.add(secret));
+        let mut has_secret = quoted.is_some_and(|quoted| !quoted.is_empty());
         for (name, row) in attributes.filter(|(_, row)| row.sensitive) {
+            has_secret = true;
             if let Ok(Value::String(secret)) = serde_json::from_slice(&row.bytes) {
                 loaded.secrets.add(&secret);
             }
@@ -248,6 +258,7 @@ impl Redactor {
                 loaded.newest_generator = loaded.newest_generator.max(Some(instance));
             }
         }
+        has_secret
     }
 
     /// Loads the hidden parameters of the nested templates that contain the resource `name`.
@@ -261,7 +272,7 @@ impl Redactor {
         };
         let heads = {
             let batch = &mut self.loaded.borrow_mut().batch;
-            if !batch.scanned.insert(outermost.to_owned()) {
+            if batch.is_configuration || !batch.scanned.insert(outermost.to_owned()) {
                 return;
             }
             std::mem::take(&mut batch.unread_heads)

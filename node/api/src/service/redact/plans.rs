@@ -6,7 +6,6 @@
 
 use std::{cell::RefCell, sync::Arc};
 
-use anneal_changes::submission::each_desired;
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 use anneal_resource::credentials;
 use prost::Message as _;
@@ -19,8 +18,7 @@ use crate::service::Api;
 const TEXT_PART_BYTES: usize = 1 << 20;
 
 impl Api {
-    /// Returns a redactor with all secrets of a submission's namespace and stack. The cost is
-    /// linear in the size of the stack, as is the cost of planning.
+    /// Returns a redactor with all secrets of a submission's namespace and stack.
     pub(in crate::service) async fn plan_redactor(
         &self,
         header: &v1::SubmitHeader,
@@ -35,17 +33,15 @@ impl Api {
             stack: stack.unwrap_or_default(),
             loaded: RefCell::default(),
         };
-        let Some(stack) = stack else {
+        if stack.is_none() {
             let loaded = redactor.loaded.get_mut();
             loaded.has_parameters = true;
             credentials.values().for_each(|it| loaded.secrets.add(it));
             return Ok(redactor);
-        };
+        }
+        let remembered = self.public_instances.clone();
         let loading = tokio::task::spawn_blocking(move || {
-            redactor.start_batch();
-            each_desired(&redactor.replica, stack, |name, _| {
-                redactor.load_resource(&name)
-            });
+            redactor.load_whole_stack(&remembered);
             redactor
         });
         loading
