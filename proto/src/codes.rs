@@ -115,8 +115,8 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("revision_gone", "The revision has expired from the history."),
     ("revision_not_found", "The revision does not exist."),
     ("rollback_not_due", "No automatic rollback of the revision is pending."),
-    ("self_approval", "The approval was rejected, because Anneal cannot verify that the approver \
-        and the plan's author are different people."),
+    ("self_approval", "Anneal cannot verify that the approver and the plan's author are different \
+        people. For a review that the cluster requested, whoever applies it counts as the author."),
     ("stack_changed", "The stack changed while it was being read."),
     ("stack_exists", "A stack with that name already exists."),
     ("stack_not_found", "The stack does not exist."),

@@ -10,7 +10,7 @@ use anneal_definition::source_stack::{OutputValue, SourceOutput, SourceOutputs, 
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_statemachine::{StateMachine, access::Role, id::StackId, level::Feature};
 
-use super::{Api, links};
+use super::{Api, links, outputs::last_output};
 use crate::access::disclosure::Disclosure;
 
 /// A possible match when looking up the stack whose outputs a submission wants to read.
@@ -116,6 +116,16 @@ impl OutputReader for Api {
         };
         let source = SourceStack::new(found.namespace, found.name, found.id.0, outputs);
         Ok(Some(source))
+    }
+
+    fn added_outputs(&self, id: u64) -> Vec<String> {
+        let head = self.head(StackId(id)).unwrap_or_default();
+        let names = head.outputs.iter().map(|output| output.name.clone());
+        let is_added = |name: &String| {
+            last_output(&self.replica, StackId(id), &head, name)
+                .is_some_and(|it| it.body.is_empty())
+        };
+        names.filter(is_added).collect()
     }
 
     fn imported_state(&self, id: u64) -> Option<String> {
@@ -240,12 +250,27 @@ impl Api {
         })
     }
 
-    fn declared_outputs(&self, id: StackId) -> Option<Vec<stored::Output>> {
+    fn head(&self, id: StackId) -> Option<stored::Head> {
         let bytes = self.replica.read_then(
             |state| state.stack(id)?.row.head,
             |digest, rows| rows.blob(digest?).ok()?,
         )?;
-        Some(read_head(&bytes).ok()?.outputs)
+        read_head(&bytes).ok()
+    }
+
+    /// As in a Terraform state, an output that a failed apply could not compute has its last value.
+    fn declared_outputs(&self, id: StackId) -> Option<Vec<stored::Output>> {
+        let head = self.head(id)?;
+        let readable = head.outputs.iter().map(|output| {
+            let has_error = || {
+                let rendered = self.output_renderer(id, Disclosure::Full).outputs([output]);
+                rendered.iter().any(|it| !it.error.is_empty())
+            };
+            let last = last_output(&self.replica, id, &head, &output.name);
+            last.filter(|last| !last.body.is_empty() && has_error())
+                .unwrap_or(output)
+        });
+        Some(readable.cloned().collect())
     }
 }
 

@@ -292,6 +292,8 @@ impl ConfigurationSources<'_> {
             .verified_ms
             .filter(|_| !options.lacks_check_credentials);
         let source = SourceChange::of(replica, header, &plan);
+        let warning = (base.as_ref()).and_then(|it| source.warning(replica, job.received, it));
+        plan.summary.warnings.extend(warning);
         let mut difference = self.difference(&mut plan, stored, options)?;
         let is_unpublished = (base.as_ref())
             .is_some_and(|base| replica.read(|state| run::is_unpublished(state, base.id)));

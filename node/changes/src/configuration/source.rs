@@ -57,6 +57,31 @@ impl SourceChange {
             Some(source) => Self::Store(source),
         }
     }
+
+    /// Returns a warning if a plan with `-target` or `-exclude` removes the source of `current`.
+    pub(super) fn warning(
+        &self,
+        replica: &Replica,
+        received: &ReceivedSubmission,
+        current: &CurrentStack,
+    ) -> Option<v1::Problem> {
+        let settings = received.header.configuration.as_ref()?;
+        let stored = current.options.source.map(FileId::from);
+        let stored = stored.filter(|id| settings.is_partial() && *id != incomplete())?;
+        let Self::KeepIfEqual(source) = self else {
+            return None;
+        };
+        let submission = to_submission(received, source.variables.clone());
+        (!has_content(replica.files(), stored, &submission)).then(|| v1::Problem {
+            severity: "warning".to_owned(),
+            message:
+                "this plan covers only a part of the changed files or variables, so applying it \
+                      removes the stack's stored source. Until the next full apply, --stored and \
+                      --downstream cannot plan the stack"
+                    .to_owned(),
+            ..Default::default()
+        })
+    }
 }
 
 /// Returns the id of the empty bundle, which stands for a source that needs files that Git ignores.

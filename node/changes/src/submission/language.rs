@@ -87,7 +87,11 @@ impl Language {
             // Deleting by name is the only way to remove a stack whose configuration is lost or can
             // no longer be planned. `check_prevent_destroy` still applies.
             (Self::Template, _) | (Self::Configuration, ApplyConfiguration | Delete) => None,
-            (Self::Configuration, ApplyTemplate | Suspend) => {
+            (Self::Configuration, ApplyTemplate) => Some(
+                "edit the configuration and run `anneal apply .` in its directory. If the stack \
+                 reads other stacks, `--stored --stack NAME` plans it from anywhere",
+            ),
+            (Self::Configuration, Suspend) => {
                 Some("edit the configuration and run `anneal apply .` in its directory")
             }
             // Restoring an earlier revision would disregard later imports, `removed` blocks and

@@ -11,7 +11,7 @@ use anneal_definition::provider::{
 use anneal_definition::{KnownValue, Lookup, ParameterValues};
 use anneal_terraform::{PortableState, typed};
 use anneal_tf_compile::late::{LATE_KEY, LateProvider};
-use anneal_tf_compile::{InstanceRecord, is_auxiliary, output_value};
+use anneal_tf_compile::{InstanceRecord, is_auxiliary};
 use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, ProviderConfigAddress, ResourceMode,
 };
@@ -26,6 +26,8 @@ use anneal_tf_value::{Marks, Name, Path, Step, Value, json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value as Json;
+
+use crate::outputs::shown_value;
 
 /// A stored stack, indexed by resource name.
 pub(crate) struct Stored<'a> {
@@ -149,7 +151,7 @@ impl<'a> Stored<'a> {
             return Ok(state);
         }
         for (name, body) in &self.stack.outputs {
-            let value = output_value(body, self).ok();
+            let value = shown_value(name, body, self);
             if let Some(value) = value.filter(|it| it.is_wholly_known() && !it.is_null()) {
                 let (value, marks) = value.unmark_deep();
                 (state.outputs).insert(name.as_str().into(), value.with_marks(marks));

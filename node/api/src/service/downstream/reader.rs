@@ -61,9 +61,11 @@ impl Api {
         };
         let Preview {
             summary,
-            resources,
+            mut resources,
             outputs,
         } = preview;
+        // A group gets a resource of its own only as long as its members are unknown.
+        resources.retain(|it| it.action != "create" || !summary.unknown_groups.contains(&it.name));
         reader.warnings = summary.warnings;
         reader.deferred = [summary.deferred, summary.unknown_groups].concat();
         let mut baseline = Vec::new();

@@ -38,6 +38,11 @@ pub trait OutputReader: Send + Sync {
         selector: SourceSelector<'_>,
     ) -> Result<Option<SourceStack>, String>;
 
+    /// Returns the outputs that a failed apply has added to the stack `id`.
+    fn added_outputs(&self, _id: u64) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns the fingerprint of the Terraform state that the stack `id` imported, if any.
     fn imported_state(&self, id: u64) -> Option<String>;
 

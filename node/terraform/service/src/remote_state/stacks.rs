@@ -42,6 +42,8 @@ pub(crate) struct SourceStacks<'a> {
     /// The states read from backends, keyed by a digest of their settings. Never stored, because
     /// nothing tracks their changes.
     states: RefCell<BTreeMap<String, SourceStack>>,
+    /// Why a declared output is missing, by the id of its stack and its name.
+    missing: RefCell<BTreeMap<(u64, String), String>>,
     warnings: RefCell<Diagnostics>,
 }
 
@@ -59,6 +61,7 @@ impl<'a> SourceStacks<'a> {
             root,
             read: RefCell::default(),
             states: RefCell::default(),
+            missing: RefCell::default(),
             warnings: RefCell::default(),
         }
     }
@@ -189,11 +192,30 @@ impl<'a> SourceStacks<'a> {
         };
         let reader = self.request.output_reader;
         let found = reader.map_or(Ok(None), |it| it.read(self.request.header, selector));
+        let found = found.map(|found| found.map(|source| self.without_failed_additions(source)));
         let stack = self.request.stack.filter(|_| self.configuration.destroy);
         match stack.and_then(|it| SourceStack::load(reference, &it.parameters)) {
             Some(recorded) => Ok(found.ok().flatten().or(Some(recorded))),
             None => found,
         }
+    }
+
+    /// A Terraform state lacks an output that has never had a value, so `try` and `defaults` apply.
+    fn without_failed_additions(&self, source: SourceStack) -> SourceStack {
+        let mut outputs = source.outputs().clone();
+        let reader = self.request.output_reader;
+        for name in reader
+            .into_iter()
+            .flat_map(|it| it.added_outputs(source.id))
+        {
+            if matches!(outputs.get(&name), Some(SourceOutput::Unavailable(_)))
+                && let Err(reason) = source.use_output(&name)
+            {
+                outputs.remove(&name);
+                self.missing.borrow_mut().insert((source.id, name), reason);
+            }
+        }
+        SourceStack::new(source.namespace, source.name, source.id, outputs)
     }
 
     fn not_found(&self, backend: &Backend<'_>, reference: &str) -> String {
@@ -234,6 +256,9 @@ impl<'a> SourceStacks<'a> {
         let usage = self.usage(request);
         for name in &usage.names {
             source.use_output(name)?;
+            if let Some(reason) = self.missing.borrow().get(&(source.id, name.to_string())) {
+                self.warn(Diagnostic::warning(reason.clone()), request);
+            }
         }
         if usage.is_whole
             && let Some(warning) = source.use_all()?

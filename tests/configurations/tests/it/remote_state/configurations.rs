@@ -226,3 +226,36 @@ fn output_without_a_value_is_an_error() {
     let error = project.fails(&["plan"]);
     assert_contains(&error, "output cidr of stack net is not available");
 }
+
+#[test]
+fn output_of_a_failed_apply_has_its_last_value() {
+    let project = Project::new(&format!("{BY_NAME}{SERVER}")).served();
+    let net = r#"
+        variable "cidr" { default = "old" }
+        resource "terraform_data" "vpc" {
+          input            = var.cidr
+          triggers_replace = var.cidr
+          provisioner "local-exec" { command = "test ${var.cidr} != broken" }
+        }
+        output "cidr" { value = terraform_data.vpc.output }
+    "#;
+    project.write("../net/main.tf", net);
+    project.ok(&["apply", "--yes", "../net"]);
+    let added = r#"output "added" { value = terraform_data.vpc.id }"#;
+    project.write("../net/added.tf", added);
+    project.fails(&["apply", "--yes", "../net", "-var=cidr=broken"]);
+    let whole = r#"
+        locals { net = data.terraform_remote_state.net.outputs }
+        output "added" { value = try(local.net.added, "none") }
+    "#;
+    project.write("whole.tf", whole);
+    project.apply();
+    assert_eq!(project.output("cidr"), "old");
+    assert_eq!(project.output("added"), "none");
+
+    let repair = project.ok(&["plan", "../net", "-var=cidr=new"]).out;
+    assert_contains(&repair, r#""old" -> (known after apply)"#);
+    project.ok(&["apply", "--yes", "../net", "-var=cidr=new"]);
+    project.apply();
+    assert_eq!(project.output("cidr"), "new");
+}

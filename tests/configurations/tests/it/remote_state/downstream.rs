@@ -258,6 +258,32 @@ fn replacement_in_a_protected_reader_is_announced_as_rejected() {
 }
 
 #[test]
+fn group_of_unknown_size_is_deferred_and_not_created() {
+    let project = Project::new("").served();
+    let net = r#"
+        variable "size" { default = 2 }
+        resource "terraform_data" "size" { input = var.size }
+        output "size" { value = terraform_data.size.output }
+    "#;
+    let group = "
+heat_template_version: 2021-04-16
+resources:
+  net: { type: OS::Heat::Stack, external_id: net }
+  group:
+    type: OS::Heat::ResourceGroup
+    properties:
+      count: { get_attr: [net, outputs, size] }
+      resource_def: { type: OS::Heat::TestResource }
+";
+    apply_sibling(&project, "net", net, &[]);
+    apply_template(&project, "web", group, &[]);
+    let plan = plan_net(&project.anneal(), "--downstream -var size=1");
+    let reader = &plan["readers"][0];
+    assert_eq!(reader["deferred"], json!(["group"]));
+    assert!(!readers(&plan)[0].contains("create"), "{reader}");
+}
+
+#[test]
 fn cycle_is_reported() {
     let project = linked("default");
     let body = r#"resource "terraform_data" "rule" { input = READ.database }"#;

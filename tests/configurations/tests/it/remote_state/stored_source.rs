@@ -172,11 +172,12 @@ fn targeted_apply_stores_no_source_that_it_has_not_planned() {
     project.apply();
     let targeted = ["apply", "--yes", "-target=terraform_data.server"];
     apply_net(&project, "second");
-    project.ok(&targeted);
+    let warning = "removes the stack's stored source";
+    assert!(!text(&project.anneal(), &targeted, 0).contains(warning));
     assert!(can_apply_stored(&project));
 
     project.write("more.tf", "resource \"terraform_data\" \"unplanned\" {}");
-    project.ok(&targeted);
+    assert_contains(&text(&project.anneal(), &targeted, 0), warning);
     assert_contains(&text(&elsewhere(&project), &PLAN, 1), "without -target");
 }
 
@@ -203,6 +204,12 @@ fn programs_run_from_the_stored_source_unless_it_had_ignored_files() {
     assert_contains(&text(&anneal, &APPLY, 0), "built");
     anneal.ok(&PLAN);
     project.assert_no_changes();
+}
+
+#[test]
+fn reviews_of_an_outdated_stack_need_a_cluster() {
+    let refused = Project::new("").fails(&["apply", "--yes", "--when-out-of-date", "review"]);
+    assert_contains(&refused, "needs a cluster");
 }
 
 #[test]

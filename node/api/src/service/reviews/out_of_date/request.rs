@@ -98,8 +98,8 @@ impl Api {
         // A plan could fall back to the deleted stack's Terraform backend, and read an old state.
         if let Some(deleted) = reader.sources.iter().find(|it| it.change == "deleted") {
             return Err(Status::failed_precondition(format!(
-                "stack {} was deleted: create it again, or apply a version of {} that does not \
-                 read its outputs",
+                "stack {} was deleted, or is being deleted: create it again, or apply a version of \
+                 {} that does not read its outputs",
                 qualified_name(deleted),
                 reader.header.name
             )));
