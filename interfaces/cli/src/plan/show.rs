@@ -3,12 +3,12 @@
 
 use std::path::Path;
 
-use anneal_client::v1;
+use anneal_client::{Error, v1};
 use bytes::Bytes;
 
 use super::directory::print::write_text;
 use super::file::{self, SavedPlan};
-use super::readers;
+use super::{cluster_id, readers};
 use crate::client_error::failure;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
@@ -17,6 +17,9 @@ use crate::output::{self, Out, review};
 
 const JSON_HINT: &str = "create a new plan; the members must run this release, and the plan must \
                          contain no infinite number";
+
+const STALE_WARNING: &str = "warning: this plan is stale or was applied, so its JSON has every \
+                             change, but not the unchanged objects that the plan skipped";
 
 /// Prints the saved plan at `path` as text, or else in Terraform's JSON format.
 pub(crate) async fn saved(
@@ -32,7 +35,7 @@ pub(crate) async fn saved(
     } else if !is_json {
         write_text(ctx, &mut out, &saved.text, has_color)?;
     } else if !saved.show_json.is_empty() {
-        out.bytes(&json(ctx, &saved).await)?;
+        out.bytes(&Box::pin(json(ctx, &saved, path)).await?)?;
     } else if saved.configuration().1.record.is_empty() {
         return Err(Failure::with_hint(
             format!(
@@ -54,35 +57,45 @@ pub(crate) async fn saved(
 }
 
 /// Returns the JSON form of `saved`. If the plan has skipped unchanged blocks, only the cluster can
-/// add their objects, and only until the plan is stale.
-async fn json(ctx: &CliContext, saved: &SavedPlan) -> Bytes {
+/// add their objects. A policy check must see them as long as the plan can be applied.
+async fn json(ctx: &CliContext, saved: &SavedPlan, path: &Path) -> Outcome<Bytes> {
     let (request, plan) = saved.configuration();
     if !plan.summary.is_json_partial {
-        return saved.show_json.clone();
+        return Ok(saved.show_json.clone());
     }
-    let complete = async {
-        if !ctx.has_endpoints() {
-            return Err("ANNEAL_ENDPOINTS is not set".to_owned());
-        }
-        let session = ctx.open(Purpose::RequestOnly).await;
-        let session = session.map_err(|_| "it is unreachable".to_owned())?;
-        let json = session.client.complete_plan_json(&request, &plan).await;
-        session.close().await;
-        json.map_err(|error| error.to_string())
+    let incomplete = |advice: &str| {
+        let name = path.display();
+        Failure::with_hint(
+            format!("the JSON form of {name} needs the unchanged objects, which its cluster has"),
+            format!("{advice}, or pass -refresh=true to `plan` to save the complete JSON"),
+        )
     };
-    Box::pin(complete).await.unwrap_or_else(|problem| {
-        warn_about_partial_json(&problem);
-        saved.show_json.clone()
-    })
+    if !ctx.has_endpoints() {
+        return Err(incomplete("set ANNEAL_ENDPOINTS"));
+    }
+    let session = ctx.open(Purpose::RequestOnly).await?;
+    let complete = async {
+        // The request has the plan's files and variables.
+        if cluster_id(&session).await? != saved.cluster_id {
+            return Err(incomplete("select the cluster that made the plan"));
+        }
+        match session.client.complete_plan_json(&request, &plan).await {
+            Ok(json) => Ok(json),
+            Err(error) if is_stale(&error) => {
+                output::note(STALE_WARNING);
+                Ok(saved.show_json.clone())
+            }
+            Err(error) => Err(failure(error)),
+        }
+    };
+    let json = complete.await;
+    session.close().await;
+    json
 }
 
-fn warn_about_partial_json(problem: &str) {
-    output::note(&format!(
-        "warning: this JSON has every change, but not the unchanged objects that the plan \
-         skipped\n  the cluster cannot add them: {}\n  to keep the complete JSON with a plan, pass \
-         -refresh=true to `plan`",
-        output::text::one_line(problem)
-    ));
+fn is_stale(error: &Error) -> bool {
+    matches!(error, Error::NotFound(_) | Error::BaseMoved(_))
+        || (error.refusal()).is_some_and(|refusal| refusal.reason == "plan_stale")
 }
 
 /// Prints the plan of the open review `id` as text, or else in Terraform's JSON format.
@@ -113,9 +126,6 @@ pub(crate) async fn review(
         );
         return Err(Failure::with_hint(message, JSON_HINT));
     } else {
-        if !details.json_problem.is_empty() {
-            warn_about_partial_json(&details.json_problem);
-        }
         out.bytes(&details.terraform_json)?;
         readers::note(&mut out, &review::readers(&details))?;
     }

@@ -16,7 +16,7 @@ const ENDPOINTS: [&str; 2] = [
 
 /// Warns if a collector is configured, because this build has no exporter.
 #[cfg(not(feature = "otlp"))]
-pub fn warn_if_configured() {
+pub(crate) fn warn_if_configured() {
     if endpoint().is_some() {
         tracing::warn!(
             "traces are not exported, because this binary was built without the `otlp` feature; \

@@ -37,7 +37,7 @@ impl Api {
             ReviewState::Applied if entry.stored.last_request_id == message.request_id => {
                 return Ok(entry.stored.applied.unwrap_or_default());
             }
-            _ => return Err(wrong_state(&entry.review)),
+            _ => return Err(wrong_state(&entry)),
         };
         if is_first_attempt {
             self.require_second_person(&entry, caller).await?;
@@ -102,7 +102,7 @@ impl Api {
     async fn reviewed_submission(&self, entry: &Entry) -> Result<ReceivedSubmission, Status> {
         let content = self.review_content(entry, Parts::All).await?;
         let submission = content.and_then(|it| it.submission);
-        let submission = submission.ok_or_else(|| wrong_state(&entry.review))?;
+        let submission = submission.ok_or_else(|| wrong_state(&entry))?;
         let mut received = self.receive_whole(submission).await?;
         let v1::Review {
             planned_by,

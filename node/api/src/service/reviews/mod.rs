@@ -109,15 +109,15 @@ impl Reviews for Api {
             return leader.forward_without_timeout(message, send).await;
         }
         let is_operator = caller.has_role(Role::Operator, Some(&entry.review.namespace));
-        let (terraform_json, json_problem) = if message.terraform_json {
+        let terraform_json = if message.terraform_json {
             Box::pin(self.terraform_json(&entry)).await?
         } else {
-            Default::default()
+            Vec::new()
         };
         let mut details = self
             .review_details(entry, &identity, message.show_secrets)
             .await?;
-        (details.terraform_json, details.json_problem) = (terraform_json.into(), json_problem);
+        details.terraform_json = terraform_json.into();
         if !is_operator {
             "approving a plan requires the operator role".clone_into(&mut details.cannot_approve);
         }
@@ -132,7 +132,7 @@ impl Reviews for Api {
         let message = on_leader!(self, request, ReviewsClient, approve);
         self.decide(message, "approve_review", |entry| {
             if entry.review.state() != ReviewState::Pending {
-                return Err(wrong_state(&entry.review));
+                return Err(wrong_state(&entry));
             }
             if let Some(reason) = conflict_of_interest(entry, &approver) {
                 return Err(status(Code::PermissionDenied, "self_approval", &reason));
@@ -168,7 +168,7 @@ impl Reviews for Api {
         let message = on_leader!(self, request, ReviewsClient, reject);
         self.decide(message, "reject_review", |entry| {
             if !entry.is_waiting() {
-                return Err(wrong_state(&entry.review));
+                return Err(wrong_state(&entry));
             }
             entry.review.rejected_by = identity.name;
             Ok(ReviewState::Rejected)
@@ -282,7 +282,8 @@ fn conflict_of_interest(entry: &Entry, approver: &Identity) -> Option<String> {
 }
 
 /// Returns the error for a request that the review's state does not allow.
-fn wrong_state(review: &v1::Review) -> Status {
+fn wrong_state(entry: &Entry) -> Status {
+    let review = &entry.review;
     let run = |verb| {
         format!(
             "run `anneal review {verb} {} --namespace {}`",
@@ -290,6 +291,16 @@ fn wrong_state(review: &v1::Review) -> Status {
         )
     };
     let again = || "to request a new review, run `anneal plan --request-review`".to_owned();
+    let renewal = || {
+        if !entry.is_from_cluster() {
+            return again();
+        }
+        format!(
+            "the cluster requests another review while the stack is out of date, so run `anneal \
+             review list --namespace {}`",
+            review.namespace
+        )
+    };
     let id = &review.id;
     let (code, state, advice) = match review.state() {
         ReviewState::Pending => (
@@ -323,7 +334,15 @@ fn wrong_state(review: &v1::Review) -> Status {
         ReviewState::Expired => (
             "review_expired",
             format!("review {id} has expired"),
-            again(),
+            renewal(),
+        ),
+        ReviewState::Stale if entry.is_from_cluster() => (
+            "plan_stale",
+            format!(
+                "review {id} is stale, because the stack, its credentials or the outputs that it \
+                 reads have changed since the plan"
+            ),
+            renewal(),
         ),
         ReviewState::Stale | ReviewState::Unspecified => (
             "plan_stale",

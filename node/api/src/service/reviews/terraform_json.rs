@@ -5,28 +5,23 @@
 
 use std::io::Read as _;
 
-use anneal_proto::v1::plan_document::Kind;
+use anneal_proto::v1::{ReviewState, plan_document::Kind};
 use flate2::read::GzDecoder;
 use tonic::Status;
 
-use super::{bundle::Parts, plan, store::Entry};
+use super::{
+    bundle::Parts,
+    plan,
+    store::{Entry, credentials_version},
+};
 use crate::service::Api;
 
 impl Api {
-    /// Returns the JSON plan of an open review, with its secrets, and the reason if it is partial.
-    pub(super) async fn terraform_json(&self, entry: &Entry) -> Result<(Vec<u8>, String), Status> {
-        let mut problem = String::new();
+    /// Returns the JSON plan of an open review, with its secrets, or no bytes if there is none.
+    pub(super) async fn terraform_json(&self, entry: &Entry) -> Result<Vec<u8>, Status> {
         if entry.stored.is_json_partial {
-            match self.repeat_plan(entry).await {
-                Ok(json) => return Ok((json, problem)),
-                Err(error) => error.message().clone_into(&mut problem),
-            }
+            return self.repeat_plan(entry).await;
         }
-        Ok((self.stored_json(entry).await?, problem))
-    }
-
-    /// Returns no bytes if the review stores no JSON.
-    async fn stored_json(&self, entry: &Entry) -> Result<Vec<u8>, Status> {
         let content = self.review_content(entry, Parts::Plan).await?;
         let compressed = content.unwrap_or_default().terraform_json_gzip;
         if compressed.is_empty() {
@@ -48,8 +43,20 @@ impl Api {
         let Some(submission) = content.and_then(|it| it.submission) else {
             return Ok(Vec::new());
         };
+        // Code that nobody has approved may run again only as isolated as before, and only with the
+        // secrets that its author could use.
+        let namespace = &entry.review.namespace;
+        let version = (self.replica).read(|state| credentials_version(state, namespace));
+        if entry.review.state() == ReviewState::Pending
+            && version != entry.stored.credentials_version
+        {
+            return Err(Status::failed_precondition(format!(
+                "the JSON form of review {} needs another plan, but the secrets of namespace \
+                 {namespace} have changed since the request: request a new review",
+                entry.review.id
+            )));
+        }
         let mut received = self.receive_whole(submission).await?;
-        // Nobody may have approved this code yet, so its author must still be allowed to run it.
         self.check_planner(&received)?;
         received.header.plan_id = None;
         let settings = received.header.configuration.get_or_insert_default();

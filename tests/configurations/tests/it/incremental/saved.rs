@@ -1,10 +1,10 @@
 //! Tests that saved plans and reviews are incremental, and still yield Terraform's complete JSON.
 
 use anneal_test_configurations::Project;
-use anneal_test_support::CommandOutput;
+use anneal_test_support::{Anneal, CommandOutput};
 use serde_json::Value;
 
-use super::{create, last_omitted, served};
+use super::{create, last_omitted, served, served_with};
 
 const MAIN: &str = r#"
 resource "terraform_data" "item" { count = 600 }
@@ -19,7 +19,8 @@ pub(super) fn plan_and_apply(project: &Project) -> CommandOutput {
 }
 
 fn edited() -> Project {
-    let project = served("on");
+    let key = "member-key-".repeat(4);
+    let project = served_with("on", &[("ANNEAL_ENCRYPTION_KEY", &key)]);
     project.write("main.tf", MAIN);
     create(&project);
     project.edit("old", "new");
@@ -45,6 +46,9 @@ fn saved_plan_holds_the_change_and_the_cluster_adds_the_rest_until_it_is_stale()
     let show = || project.ok(&["tofu", "show", "-json", "../saved"]);
     let shown = show();
     assert_eq!((listed(&shown), &*shown.err), ((600, 1), ""));
+    let offline = Anneal::in_dir(&project.path(".")).run(&["tofu", "show", "-json", "../saved"]);
+    assert_eq!((offline.code, &*offline.out), (1, ""), "{}", offline.err);
+    assert!(offline.err.contains("ANNEAL_ENDPOINTS"), "{}", offline.err);
 
     project.ok(&["apply", "--yes", "../saved"]);
     let shown = show();
@@ -69,4 +73,44 @@ fn review_builds_its_json_on_request() {
         listed(&project.ok(&["tofu", "show", "-json", &flag])),
         (600, 1)
     );
+
+    project.write("../token", "rotated-secret");
+    let mut store = project.anneal().command(&["secret", "set", "TOKEN"]);
+    let value = std::fs::File::open(project.path("../token")).unwrap();
+    assert!(store.stdin(value).output().unwrap().status.success());
+    let refused = project.fails(&["tofu", "show", "-json", &flag]);
+    assert!(refused.contains("request a new review"), "{refused}");
+}
+
+#[test]
+fn review_masks_a_secret_that_a_skipped_object_has_gained_since_the_last_review() {
+    let project = served("on");
+    let main = r#"
+resource "terraform_data" "item" { count = 600 }
+resource "terraform_data" "store" {
+  count = 16
+  input = "public"
+}"#;
+    project.write("main.tf", main);
+    create(&project);
+    let review = || {
+        project.write(
+            "copy.tf",
+            r#"output "copy" { value = "hunter2-at-length" }"#,
+        );
+        let shown = project.ok(&["plan", "--request-review"]).out;
+        assert_eq!(last_omitted(&project), 616);
+        project.write("copy.tf", "");
+        shown
+    };
+    assert!(review().contains("hunter2"));
+
+    project.edit(r#"= "public""#, r#"= sensitive("hunter2-at-length")"#);
+    project.apply();
+    for shown in [review(), review()] {
+        assert!(
+            shown.contains("copy") && !shown.contains("hunter2"),
+            "{shown}"
+        );
+    }
 }
