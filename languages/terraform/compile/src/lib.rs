@@ -44,6 +44,6 @@ pub use evaluator::{HclEvaluator, output_references, output_value, stored_attrib
 pub use record::InstanceRecord;
 pub use stack::{
     Compilation, CompileOptions, CompiledInterior, LANGUAGE, compile, compile_destroy,
-    compile_import, compile_refresh, condition_provider, constant_output, input_digests,
-    is_auxiliary,
+    compile_import, compile_refresh, condition_provider, constant_output, ignored_pointers,
+    input_digests, is_auxiliary,
 };

@@ -4,10 +4,11 @@
 //! uses no provider functions, time or randomness, and only files with fixed paths. The interior's
 //! plan therefore depends only on its source code, these files, its inputs and its stored objects.
 //!
-//! In the root module, each large block with `count` or `for_each` has an interior, which includes
+//! In a *split* module, each large block with `count` or `for_each` has an interior, which includes
 //! the locals that only interiors read. Blocks that read each other, or share such a local, share
-//! their interior. A child module has a single interior, because a record for each block of each
-//! module instance would cost more than it saves.
+//! their interior. The root module is split, and so is a child module that has a single instance and
+//! consists mostly of large blocks. Any other module has a single interior, because a record for
+//! each block of each module instance would cost more than it saves.
 //!
 //! If an expression outside a skipped interior reads one of its resources, as an output does, the
 //! plan reads the stored object on demand. If every skipped interior turns out to have the inputs
@@ -19,7 +20,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use anneal_tf_modules::address::{
-    ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ModulePath, Name,
+    AbsResource, ConfigResource, InstanceAddress, InstanceKey, ModuleInstance, ModulePath, Name,
     ProviderConfigAddress, ResourceAddress,
 };
 use anneal_tf_syntax::{Span, StepKind, Traversal};
@@ -28,20 +29,16 @@ use anneal_tf_value::{Marks, Path, Type, Value};
 /// The stored objects that a plan loads or skips together.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
-    /// A block of the root module.
-    Block(ResourceAddress),
-    /// The interior of a child module's instance.
+    /// A block of a split module.
+    Block(AbsResource),
+    /// The interior of an instance of any other module.
     Module(ModuleInstance),
 }
 
 impl Part {
-    /// Returns the part that would hold the objects of `resource` in `module`.
-    pub fn of(module: &ModuleInstance, resource: &ResourceAddress) -> Self {
-        if module.is_root() {
-            Self::Block(resource.clone())
-        } else {
-            Self::Module(module.clone())
-        }
+    pub fn block(module: &ModuleInstance, resource: &ResourceAddress) -> Self {
+        let (module, resource) = (module.clone(), resource.clone());
+        Self::Block(AbsResource { module, resource })
     }
 }
 
@@ -102,9 +99,23 @@ pub struct SelectedAttribute<'a> {
 }
 
 impl Omitted {
-    /// Returns whether the part that would hold the objects of `resource` is skipped.
+    /// Returns the skipped part that would hold the objects of `resource`.
+    pub fn part_of(&self, module: &ModuleInstance, resource: &ResourceAddress) -> Option<&Part> {
+        let find = |part| self.parts.get_key_value(&part).map(|(part, _)| part);
+        find(Part::Module(module.clone())).or_else(|| find(Part::block(module, resource)))
+    }
+
     pub fn has_part_of(&self, module: &ModuleInstance, resource: &ResourceAddress) -> bool {
-        !self.parts.is_empty() && self.parts.contains_key(&Part::of(module, resource))
+        !self.parts.is_empty() && self.part_of(module, resource).is_some()
+    }
+
+    /// Returns the split modules in which a block is skipped.
+    pub(crate) fn split_modules(&self) -> BTreeSet<&ModuleInstance> {
+        let modules = self.parts.keys().map_while(|part| match part {
+            Part::Block(block) => Some(&block.module),
+            Part::Module(_) => None,
+        });
+        modules.collect()
     }
 
     /// Returns the skipped instances of `resource` in the order of their keys.
@@ -175,17 +186,22 @@ impl Interiors {
     /// Returns the [key](Interior::key) of the interior to which `part` belongs, or `None` for a
     /// block that is in no interior.
     pub fn key(&self, part: Part) -> Option<Part> {
-        let Part::Block(resource) = part else {
+        let Part::Block(AbsResource { module, resource }) = part else {
             return Some(part);
         };
-        let root = ModuleInstance::root();
-        let module = root.path();
-        self.of(&ConfigResource { module, resource })?.key(&root)
+        let path = module.path();
+        let interior = self.of(&ConfigResource {
+            module: path,
+            resource,
+        });
+        interior.filter(|interior| interior.is_split)?.key(&module)
     }
 
     /// Like [`Self::key`], for the part that would hold the object at `address`.
     pub fn key_of(&self, address: &InstanceAddress) -> Option<Part> {
-        self.key(Part::of(&address.module, &address.resource))
+        let module = &address.module;
+        let whole = || (!module.is_root()).then(|| Part::Module(module.clone()));
+        (self.key(Part::block(module, &address.resource))).or_else(whole)
     }
 }
 
@@ -194,6 +210,8 @@ impl Interiors {
 #[derive(Clone, Debug)]
 pub struct Interior {
     pub module: ModulePath,
+    /// Whether `module` is split, so that each block is a part.
+    pub is_split: bool,
     /// Source code that includes everything in the interior.
     pub source: Vec<Span>,
     /// The `module` blocks on which the interior depends.
@@ -211,14 +229,18 @@ pub struct Interior {
 impl Interior {
     /// Identifies the interior in one instance of its module, by its first part.
     pub fn key(&self, module: &ModuleInstance) -> Option<Part> {
-        Some(Part::of(module, self.blocks.keys().next()?))
+        self.parts(module).next()
+    }
+
+    fn parts(&self, module: &ModuleInstance) -> impl Iterator<Item = Part> {
+        let whole = (!self.is_split).then(|| Part::Module(module.clone()));
+        let blocks = self.blocks.keys().take_while(|_| self.is_split);
+        (whole.into_iter()).chain(blocks.map(move |resource| Part::block(module, resource)))
     }
 
     /// Returns the number of resource instances in `module`, if the plan skips the interior there.
     pub fn omitted_count(&self, module: &ModuleInstance, omitted: &Omitted) -> Option<usize> {
-        let parts = if module.is_root() { usize::MAX } else { 1 };
-        let blocks = self.blocks.keys().take(parts);
-        let counts = blocks.filter_map(|resource| omitted.parts.get(&Part::of(module, resource)));
+        let counts = (self.parts(module)).filter_map(|part| omitted.parts.get(&part));
         counts.copied().reduce(|sum, count| sum + count)
     }
 }

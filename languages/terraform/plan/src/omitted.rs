@@ -96,9 +96,8 @@ impl OmittedValues {
             && has_string(value, &|text| !text.is_empty())
             && (self.omitted.state.as_ref()).is_some_and(|state| state.is_secret(name, attribute))
         {
-            self.copies
-                .borrow_mut()
-                .insert(Part::of(module, &node.block.address));
+            let part = self.omitted.part_of(module, &node.block.address);
+            self.copies.borrow_mut().extend(part.cloned());
         }
     }
 

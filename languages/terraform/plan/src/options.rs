@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anneal_tf_functions::Host;
 use anneal_tf_modules::address::{InstanceAddress, Target};
-use anneal_tf_modules::{Config, InputValues};
+use anneal_tf_modules::{Config, IgnoreChanges, InputValues};
 use anneal_tf_value::Value;
 use anneal_tf_value::schema::Schema;
 
@@ -106,4 +106,5 @@ pub struct ConfiguredInstance<'a> {
     /// The instance's evaluated arguments and nested blocks, before `ignore_changes` is applied.
     /// Contains no unknown values, and keeps marks such as sensitivity.
     pub config: &'a Value,
+    pub ignore_changes: &'a IgnoreChanges,
 }

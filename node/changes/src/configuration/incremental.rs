@@ -5,14 +5,13 @@
 //! `ConfigurationPlanner` turns out to need some of them, it returns their names, and the next
 //! attempt includes them. Any error is logged, and causes a fallback to a full plan.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 
-use crate::submission::{PAGE, ReceivedSubmission, StackReader as _, SubmitError, read_head};
+use crate::submission::{ReceivedSubmission, StackReader as _, SubmitError, read_head};
 use anneal_proto::{stored::v1::Head, v1};
 use anneal_statemachine::{
     command::{Consent, Difference, PlannedStep},
     digest::Digest,
-    id::InstanceId,
 };
 use serde_json::Value as Json;
 
@@ -20,6 +19,7 @@ use super::{
     Attempt, Incremental, IncrementalPlans, OmittedParts, Purpose, Retry, StoredStack,
     actions::has_permits,
     prepare::{ConfigurationSources, Job, PreparedConfiguration},
+    unkeyed,
 };
 
 /// Maximum number of attempts at an incremental plan. The first attempt finds the parts whose
@@ -113,14 +113,14 @@ impl ConfigurationSources<'_> {
     ) -> Option<(PreparedConfiguration, StoredStack)> {
         let (mut omitted, minimum) = self.candidates(job)?;
         let mut previous: Option<Retry> = None;
-        let mut is_ordered = false;
+        let mut relevant = BTreeSet::new();
         for _ in 0..MAX_ATTEMPTS {
             if omitted.instances() < minimum {
                 break;
             }
             let stack = self.read_stack(job, Some(&omitted));
             let stack = or_full_plan(job, "read the stack", stack)??;
-            if is_ordered && self.include_dependencies(&stack, &mut omitted)? {
+            if include_dependencies(&stack, &relevant, &mut omitted) {
                 continue;
             }
             let incremental = Incremental {
@@ -130,8 +130,8 @@ impl ConfigurationSources<'_> {
             let attempt = self.attempt(job, Some(&stack), Some(incremental));
             match or_full_plan(job, "plan", attempt)? {
                 Attempt::Complete(prepared) => {
-                    is_ordered = !prepared.plan.blocks.by_name.is_empty();
-                    if !is_ordered || !self.include_dependencies(&stack, &mut omitted)? {
+                    relevant.clone_from(&prepared.plan.blocks.relevant);
+                    if !include_dependencies(&stack, &relevant, &mut omitted) {
                         return stack.is_converged.then_some((prepared, stack));
                     }
                 }
@@ -154,33 +154,6 @@ impl ConfigurationSources<'_> {
         let stack = self.read_stack(job, None)?;
         let prepared = self.attempt(job, stack.as_ref(), incremental)?;
         Ok((prepared.complete()?, stack.unwrap_or_default()))
-    }
-
-    /// Stops skipping the parts on which the partially loaded `stack` depends, because the order
-    /// of deletions follows these dependencies. Returns whether there were any such parts, or
-    /// `None` if a missing dependency is not in `omitted`.
-    fn include_dependencies(
-        &self,
-        stack: &StoredStack,
-        omitted: &mut OmittedParts,
-    ) -> Option<bool> {
-        let read: HashSet<u64> = stack.instances.iter().map(|stored| stored.id).collect();
-        let mut prefixes = BTreeSet::new();
-        for page in stack.instances.chunks(PAGE) {
-            self.replica.read(|state| {
-                let rows = (page.iter()).filter_map(|stored| state.instance(InstanceId(stored.id)));
-                let required = rows.flat_map(|instance| instance.row.requires.iter());
-                for id in required.filter(|id| !read.contains(&id.0)) {
-                    let resource = state.resource(state.instance(*id)?.row.resource)?;
-                    prefixes.insert(omitted.part_of(resource.name)?.prefix.clone());
-                }
-                Some(())
-            })?;
-        }
-        for prefix in &prefixes {
-            omitted.include(prefix);
-        }
-        Some(!prefixes.is_empty())
     }
 
     /// Fails if a full plan differs from the incremental plan `fast`.
@@ -220,6 +193,29 @@ impl ConfigurationSources<'_> {
         };
         Err(mismatch(part))
     }
+}
+
+/// Stops skipping the parts on which the partially loaded `stack` depends, as far as the order of
+/// deletions follows these dependencies. Returns whether there were any such parts.
+fn include_dependencies(
+    stack: &StoredStack,
+    relevant: &BTreeSet<String>,
+    omitted: &mut OmittedParts,
+) -> bool {
+    if relevant.is_empty() {
+        return false;
+    }
+    let edges = omitted.dependencies(&stack.instances);
+    let prefixes = BTreeSet::from_iter(edges.iter().filter_map(|(dependent, dependency)| {
+        omitted.resource(dependency)?;
+        let is_relevant = |name: &str| relevant.contains(&unkeyed(name));
+        let part = omitted.part_of(dependency)?;
+        (is_relevant(dependent) && is_relevant(dependency)).then(|| part.prefix.clone())
+    }));
+    for prefix in &prefixes {
+        omitted.include(prefix);
+    }
+    !prefixes.is_empty()
 }
 
 /// Logs the failure of a `step` of an incremental plan, and returns `None` for it.

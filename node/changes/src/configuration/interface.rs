@@ -231,6 +231,8 @@ pub struct StoredInstance {
     pub is_still_tainted: bool,
     /// Whether the resource was last declared with `destroy = false`.
     pub is_retained: bool,
+    /// The JSON pointers in the declared `ignore_changes`.
+    pub ignored_paths: Vec<anneal_statemachine::id::Text>,
     /// Whether the resource is declared with `prevent_destroy`.
     pub prevents_destroy: bool,
     /// Whether an earlier revision has removed the resource or is replacing the object.
@@ -367,6 +369,9 @@ pub struct BlockGraph {
     /// The blocks with a dependency that their instances do not record. Their deletions are never
     /// postponed.
     pub unlinked: BTreeSet<usize>,
+    /// For an incremental plan, the [`unkeyed`](super::unkeyed) names of the blocks that have an
+    /// action, or lie on a chain of dependencies between two actions. No other block affects the order.
+    pub relevant: BTreeSet<String>,
 }
 
 /// The planned action on a resource's object.

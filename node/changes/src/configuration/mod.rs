@@ -52,7 +52,7 @@ pub use interface::{
     Incremental, IncrementalPlans, InstanceAction, PlannedEdit, PlannedInstance, Purpose,
     RecordedDrift, RefreshedInstance, Retry, StorableSource, StoredInstance, StoredStack,
 };
-pub use omitted::{OmittedParts, PartShape, ResourceKind, StoredPart, StoredResource};
+pub use omitted::{OmittedParts, PartShape, ResourceKind, StoredPart, StoredResource, unkeyed};
 pub(crate) use prepare::{ConfigurationChange, ConfigurationSources};
 pub use run::{RunPhase, RunRecord};
 pub use stacks::StoredStacks;

@@ -13,7 +13,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use crate::submission::{CurrentStack, SubmitError, stored_head, values::read_value};
+use crate::submission::{CurrentStack, PAGE, SubmitError, stored_head, values::read_value};
 use anneal_definition::KnownValue;
 use anneal_resource::{quoted, values::canonical};
 use anneal_statemachine::{
@@ -23,9 +23,9 @@ use anneal_statemachine::{
 use anneal_store::replica::{Replica, RowReader};
 use bytes::Bytes;
 
-use self::listing::{Listing, prefix_and_stem, unkeyed};
-pub use self::listing::{ResourceKind, StoredPart, StoredResource};
-use super::ModuleRecords;
+use self::listing::{Listing, module_and_stem};
+pub use self::listing::{ResourceKind, StoredPart, StoredResource, unkeyed};
+use super::{ModuleRecords, StoredInstance};
 
 mod listing;
 
@@ -87,7 +87,8 @@ impl OmittedParts {
     /// Returns the skipped part in which a resource named `name` would be.
     pub fn part_of(&self, name: &str) -> Option<&StoredPart> {
         let listing = &self.shared.listing;
-        let position = *listing.by_prefix.get(prefix_and_stem(name).0)?;
+        let (module, stem) = module_and_stem(name);
+        let position = *(listing.by_prefix.get(module)).or_else(|| listing.by_prefix.get(stem))?;
         self.is_omitted[position].then(|| &listing.parts[position])
     }
 
@@ -166,6 +167,25 @@ impl OmittedParts {
             }
             shape
         })
+    }
+
+    /// Returns the name of each of the loaded `instances` with the name of each resource that it
+    /// depends on.
+    pub fn dependencies<'a>(&self, instances: &'a [StoredInstance]) -> Vec<(&'a str, Text)> {
+        let mut edges = Vec::new();
+        for page in instances.chunks(PAGE) {
+            self.shared.replica.read(|state| {
+                for stored in page {
+                    let instance = state.instance(InstanceId(stored.id));
+                    let required = instance.iter().flat_map(|view| view.row.requires.iter());
+                    edges.extend(required.filter_map(|id| {
+                        let owner = state.resource_brief(state.instance(*id)?.row.resource)?;
+                        Some((&*stored.name, owner.name.clone()))
+                    }));
+                }
+            });
+        }
+        edges
     }
 
     /// Returns the barriers that skipped resources wait for. A plan does not compile them again.

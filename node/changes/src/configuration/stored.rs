@@ -185,6 +185,7 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
                 || row.drift == Some(ReportedDrift::Replaced),
             is_retained: (resource.policy)
                 .is_some_and(|policy| policy.deletion == DeletionPolicy::Retain),
+            ignored_paths: (resource.policy).map_or_else(Vec::new, |it| it.ignore_changes.clone()),
             prevents_destroy: resource.desired.is_some()
                 && (resource.policy)
                     .is_some_and(|policy| policy.allow_destructive_repair == Some(false)),

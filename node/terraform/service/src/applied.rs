@@ -9,6 +9,7 @@ use anneal_changes::configuration::StoredInstance;
 use anneal_definition::body::TERRAFORM_PROPERTY;
 use anneal_definition::provider::{PLUGIN_KEY, ProviderConfig};
 use anneal_provider_core::Values;
+use anneal_tf_compile::ignored_pointers;
 use anneal_tf_compile::late::{LATE_KEY, LatePath, LateProvider, pointer, step_name};
 use anneal_tf_modules::address::{InstanceAddress, ProviderAddress};
 use anneal_tf_plan::{AppliedConfigs, ConfiguredInstance, ProviderInstance};
@@ -24,6 +25,8 @@ pub(crate) struct Applied(BTreeMap<InstanceAddress, AppliedConfig>);
 
 struct AppliedConfig {
     properties: Values,
+    /// At these JSON pointers, the object may differ from `properties` without any drift.
+    ignored_paths: Vec<String>,
     provider: Arc<AppliedProvider>,
 }
 
@@ -58,6 +61,9 @@ impl Applied {
             let config = AppliedConfig {
                 provider: last_provider.clone()?,
                 properties: instance.properties.clone()?,
+                ignored_paths: Vec::from_iter(
+                    instance.ignored_paths.iter().map(ToString::to_string),
+                ),
             };
             Some((address, config))
         });
@@ -114,6 +120,8 @@ impl AppliedConfigs for Applied {
         applied.is_some_and(|applied| {
             members_equal(instance.config, &applied.properties, block)
                 && types_equal(instance.config, &applied.properties)
+                && (applied.ignored_paths.iter())
+                    .all(|path| ignored_pointers(instance.ignore_changes).contains(&**path))
         })
     }
 }

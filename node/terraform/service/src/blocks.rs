@@ -3,8 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_changes::configuration::{BlockGraph, PlannedInstance};
-use anneal_tf_modules::address::ConfigResource;
+use anneal_changes::configuration::{BlockGraph, PlannedInstance, StoredStack, unkeyed};
+use anneal_tf_compile::InstanceRecord;
+use anneal_tf_modules::address::{ConfigResource, InstanceKey};
 use anneal_tf_plan::{Action, PlannedChanges};
 
 use crate::stored::{Stored, managed_address};
@@ -46,7 +47,7 @@ pub(crate) fn graph(
     for instance in &stored.stack.instances {
         if let Some(own) = by_name.get(&instance.name)
             && seen.insert((*own, &instance.fragment))
-            && let Some(record) = anneal_tf_compile::InstanceRecord::parse(&instance.fragment)
+            && let Some(record) = InstanceRecord::parse(&instance.fragment)
         {
             let dependencies = record.dependency_blocks();
             edges.extend(dependencies.iter().map(|block| (*own, position(block))));
@@ -117,10 +118,70 @@ pub(crate) fn graph(
         successors_used: used.collect(),
         successors_read: reads.collect(),
         removals_read: removals.collect(),
+        relevant: relevant(plan, stored.stack, instances),
         unlinked,
         by_name,
         dependencies,
     }
+}
+
+/// Returns [`BlockGraph::relevant`]. A skipped block has the dependencies that the configuration
+/// declares, and a loaded block may also have older ones.
+fn relevant(
+    plan: &PlannedChanges,
+    stack: &StoredStack,
+    instances: &[PlannedInstance],
+) -> BTreeSet<String> {
+    let Some(omitted) = &stack.omitted else {
+        return BTreeSet::new();
+    };
+    let name = |block: &ConfigResource| {
+        let module = block.module.unkeyed_instance();
+        (block.resource.instance(&module, InstanceKey::None)).to_resource_name()
+    };
+    let mut edges = BTreeSet::new();
+    for (block, declared) in &plan.dependencies {
+        edges.extend(declared.iter().map(|other| (name(block), name(other))));
+    }
+    let records = stack
+        .instances
+        .iter()
+        .map(|it| (unkeyed(&it.name), &it.fragment));
+    for (block, fragment) in BTreeSet::from_iter(records) {
+        let recorded = InstanceRecord::parse(fragment).map(|it| it.dependency_blocks());
+        edges.extend((recorded.iter().flatten()).map(|other| (block.clone(), name(other))));
+    }
+    let required = omitted.dependencies(&stack.instances).into_iter();
+    edges
+        .extend(required.map(|(dependent, dependency)| (unkeyed(dependent), unkeyed(&dependency))));
+
+    let deposed = stack.instances.iter().filter(|stored| stored.is_deposed);
+    let active = (instances.iter().map(|it| &it.name)).chain(deposed.map(|it| &it.name));
+    let active = BTreeSet::from_iter(active.map(|name| unkeyed(name)));
+    let upstream = closure(&active, edges.iter().map(|(from, to)| (from, to)));
+    let downstream = closure(&active, edges.iter().map(|(from, to)| (to, from)));
+    upstream
+        .intersection(&downstream)
+        .copied()
+        .cloned()
+        .collect()
+}
+
+/// Returns `start`, and everything that `edges` lead to from there.
+fn closure<'a>(
+    start: &'a BTreeSet<String>,
+    edges: impl Iterator<Item = (&'a String, &'a String)>,
+) -> BTreeSet<&'a String> {
+    let mut next = BTreeMap::<_, Vec<_>>::new();
+    for (from, to) in edges {
+        next.entry(from).or_default().push(to);
+    }
+    let (mut pending, mut visited) = (Vec::from_iter(start), BTreeSet::new());
+    while let Some(name) = pending.pop() {
+        visited.insert(name);
+        pending.extend(next.remove(name).into_iter().flatten());
+    }
+    visited
 }
 
 /// Maps each block to the positions of the blocks that delete an object last, and on which it depends

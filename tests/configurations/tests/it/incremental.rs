@@ -3,7 +3,7 @@
 //! In `verify` mode, the member also computes a full plan for each incremental plan, and the
 //! command fails if the two differ.
 
-mod root_blocks;
+mod blocks;
 mod saved;
 mod secrets;
 mod upgrade;
@@ -145,8 +145,13 @@ output "id" { value = terraform_data.first.id }
 "#;
 
 fn served(mode: &str) -> Project {
+    served_with(mode, &[])
+}
+
+fn served_with(mode: &str, further: &[(&str, &str)]) -> Project {
     let mut project = Project::new("");
     let mut variables = project.variables();
+    variables.extend(further.iter().map(|it| (it.0.into(), it.1.into())));
     let log = "info,anneal_changes::configuration=debug";
     variables.push(("ANNEAL_INCREMENTAL_PLANS".into(), mode.into()));
     variables.push(("ANNEAL_LOG".into(), log.into()));

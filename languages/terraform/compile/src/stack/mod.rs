@@ -33,6 +33,7 @@ pub use self::edits::{compile_import, constant_output};
 use self::instances::Instance;
 pub use self::interiors::{CompiledInterior, input_digests};
 use self::providers::ProviderConfigs;
+pub use self::settings::ignored_pointers;
 use crate::data::to_plain;
 use crate::late::LATE_KEY;
 use crate::operation::Obstacle;

@@ -1,5 +1,8 @@
 //! Translates `lifecycle` settings.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use anneal_definition::{DeletionPolicy, Meta, ReplacementPolicy, push_pointer};
 use anneal_tf_modules::{IgnoreChanges, Resource};
 use anneal_tf_syntax::StepKind;
@@ -13,13 +16,6 @@ pub(super) fn meta(
     base: &Meta,
 ) -> Meta {
     let is_protected = prevents_destroy && !block.lifecycle.skip_destroy;
-    let pointer = |steps: &[StepKind]| {
-        let mut pointer = String::new();
-        for StepKind::Attr(name) | StepKind::Index(name) | StepKind::Key(name) in steps {
-            push_pointer(&mut pointer, name);
-        }
-        pointer.into()
-    };
     Meta {
         deletion_policy: if block.lifecycle.skip_destroy {
             DeletionPolicy::Retain
@@ -38,10 +34,22 @@ pub(super) fn meta(
         // those, because the protection must end when the block is removed from the configuration.
         stateful: is_protected.then_some(true),
         allow_destructive_repair: is_protected.then_some(false),
-        ignore_changes: match &block.lifecycle.ignore_changes {
-            IgnoreChanges::All => [pointer(&[])].into(),
-            IgnoreChanges::Paths(paths) => paths.iter().map(|(steps, _)| pointer(steps)).collect(),
-        },
+        ignore_changes: ignored_pointers(&block.lifecycle.ignore_changes),
         ..base.clone()
+    }
+}
+
+/// Converts `ignore_changes` to the JSON pointers that a definition stores.
+pub fn ignored_pointers(ignored: &IgnoreChanges) -> BTreeSet<Arc<str>> {
+    let pointer = |steps: &[StepKind]| {
+        let mut pointer = String::new();
+        for StepKind::Attr(name) | StepKind::Index(name) | StepKind::Key(name) in steps {
+            push_pointer(&mut pointer, name);
+        }
+        pointer.into()
+    };
+    match ignored {
+        IgnoreChanges::All => [pointer(&[])].into(),
+        IgnoreChanges::Paths(paths) => paths.iter().map(|(steps, _)| pointer(steps)).collect(),
     }
 }

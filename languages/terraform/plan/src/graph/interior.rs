@@ -25,7 +25,7 @@ pub(crate) struct Role {
 pub(crate) type EvaluateFixed<'f> = &'f dyn Fn(ModuleId, &Expr) -> Option<Value>;
 
 impl Graph<'_> {
-    /// Returns the role of each node, indexed by node id.
+    /// Returns the role of each node before [`Self::split`], indexed by node id.
     pub(crate) fn roles(&self, evaluate: EvaluateFixed<'_>) -> Vec<Role> {
         // The function calls in a JSON body cannot be listed without a schema, so impure calls
         // cannot be ruled out.
@@ -49,7 +49,7 @@ impl Graph<'_> {
                 }
                 continue;
             }
-            let is_candidate = (node.module != ROOT || is_candidate_in_root(node))
+            let is_candidate = (node.module != ROOT || is_candidate_if_split(node))
                 && !has_json[node.module]
                 && !precedes_call[id]
                 && (!is_read[id] || node.is_managed());
@@ -64,7 +64,6 @@ impl Graph<'_> {
                     roles[id].interior.is_none() || self.nodes[dependency].module != node.module;
             }
         }
-        self.split_root(&mut roles);
         for id in self.order() {
             roles[id].is_constant = self.is_pure_value(&self.nodes[id], &has_json)
                 && (self.value_dependencies(id).iter()).all(|other| roles[*other].is_constant);
@@ -72,14 +71,25 @@ impl Graph<'_> {
         roles
     }
 
-    /// Gives each connected group of the root module's skippable nodes an interior of its own.
-    fn split_root(&self, roles: &mut [Role]) {
+    /// In the modules that are split, keeps only the candidates in an interior, and gives each
+    /// connected group of them an interior of its own.
+    pub(crate) fn split(&self, roles: &mut [Role], is_split: &[bool]) {
+        let mut is_read = vec![false; self.nodes.len()];
+        for id in self.order().rev() {
+            let node = &self.nodes[id];
+            let stays = is_candidate_if_split(node) && (!is_read[id] || node.is_managed());
+            if is_split[node.module] && !stays && roles[id].interior.take().is_some() {
+                (node.dependencies.iter()).for_each(|dependency| is_read[*dependency] = true);
+            }
+        }
         let is_member =
-            |id: &NodeId| self.nodes[*id].module == ROOT && roles[*id].interior.is_some();
+            |id: &NodeId| is_split[self.nodes[*id].module] && roles[*id].interior.is_some();
         let mut neighbours = BTreeMap::<NodeId, Vec<NodeId>>::new();
         for id in (0..self.nodes.len()).filter(is_member) {
-            let dependencies = self.nodes[id].dependencies.iter().copied();
-            for other in dependencies.filter(is_member).chain([id]) {
+            let node = &self.nodes[id];
+            let dependencies = node.dependencies.iter().copied();
+            let own = dependencies.filter(|other| self.nodes[*other].module == node.module);
+            for other in own.filter(is_member).chain([id]) {
                 neighbours.entry(id).or_default().push(other);
                 neighbours.entry(other).or_default().push(id);
             }
@@ -167,9 +177,10 @@ impl Graph<'_> {
 }
 
 /// Evaluating a block with a single instance costs little more than comparing its source.
-fn is_candidate_in_root(node: &Node<'_>) -> bool {
+fn is_candidate_if_split(node: &Node<'_>) -> bool {
     let repetition = node.block().map(|block| &block.repetition);
     matches!(node.kind, NodeKind::Local(_))
+        || (matches!(node.kind, NodeKind::Output(_)) && node.module != ROOT)
         || matches!(
             repetition,
             Some(Repetition::Count(_) | Repetition::ForEach(_))

@@ -11,13 +11,17 @@ use anneal_tf_syntax::Span;
 
 use super::Walk;
 use crate::graph::{Graph, ModuleId, NodeId, NodeKind, ROOT, Role};
-use crate::interior::{Input, InputName, Interior, Omitted};
+use crate::interior::{Input, InputName, Interior, Omitted, Part};
 use crate::options::Options;
 use crate::scope::{InstanceScope, Site, Values};
 
-/// Minimum number of instances in an interior of the root module. Each change of a skipped interior
+/// Minimum number of instances in an interior of a split module. Each change of a skipped interior
 /// costs another attempt at the plan.
-const MIN_ROOT_INSTANCES: usize = 16;
+const MIN_BLOCK_INSTANCES: usize = 16;
+/// A child module is split if its large blocks have this many instances, and at least
+/// `MIN_SPLIT_PERCENT` of all. Every plan then evaluates the rest of the module.
+const MIN_SPLIT_INSTANCES: usize = 500;
+const MIN_SPLIT_PERCENT: usize = 80;
 
 /// Returns the role of each node. Without `options.omitted`, no node belongs to an interior.
 pub(super) fn roles(graph: &Graph<'_>, options: &Options) -> Vec<Role> {
@@ -34,16 +38,35 @@ pub(super) fn roles(graph: &Graph<'_>, options: &Options) -> Vec<Role> {
     })
 }
 
+/// Returns whether the last apply split each module, as far as that affects what is skipped.
+fn were_split(graph: &Graph<'_>, omitted: &Omitted) -> Vec<bool> {
+    let paths = omitted
+        .split_modules()
+        .into_iter()
+        .map(ModuleInstance::path);
+    let mut is_split = vec![false; graph.modules.len()];
+    for module in (paths.filter_map(|path| graph.find_module(path.names()))).chain([ROOT]) {
+        is_split[module] = true;
+    }
+    is_split
+}
+
 /// Returns whether each node is skipped in the module instances that skip anything.
 pub(super) fn skippable(graph: &Graph<'_>, roles: &[Role], omitted: &Omitted) -> Vec<bool> {
-    let (root, nodes) = (ModuleInstance::root(), || graph.nodes.iter().zip(roles));
-    let in_root = nodes().filter(|(node, _)| node.module == ROOT);
-    let skipped = BTreeSet::from_iter(in_root.filter_map(|(node, role)| {
-        let is_omitted = omitted.has_part_of(&root, &node.block()?.address);
+    if omitted.parts.is_empty() {
+        return Vec::new();
+    }
+    let (mut roles, is_split) = (roles.to_vec(), were_split(graph, omitted));
+    graph.split(&mut roles, &is_split);
+    let nodes = || graph.nodes.iter().zip(&roles);
+    let in_split = nodes().filter(|(node, _)| is_split[node.module]);
+    let skipped = BTreeSet::from_iter(in_split.filter_map(|(node, role)| {
+        let module = graph.modules[node.module].config.path.unkeyed_instance();
+        let is_omitted = omitted.has_part_of(&module, &node.block()?.address);
         role.interior.filter(|_| is_omitted)
     }));
     let is_skippable = nodes().map(|(node, role)| {
-        (role.interior).is_some_and(|id| node.module != ROOT || skipped.contains(&id))
+        (role.interior).is_some_and(|id| !is_split[node.module] || skipped.contains(&id))
     });
     is_skippable.collect()
 }
@@ -54,14 +77,13 @@ impl Walk<'_> {
     }
 
     /// Keeps the plan from deleting the loaded objects of a block that is skipped with its interior.
-    /// [`Self::is_root_interior`] makes the caller discard such a plan.
+    /// [`Self::is_split_interior`] makes the caller discard such a plan.
     pub(super) fn ignore_objects_of_skipped_blocks(&mut self) {
+        let (graph, omitted) = (self.graph, &self.values.omitted);
+        let is_split = were_split(graph, &self.plan.omitted);
         let blocks = self.stored.iter().filter(|(block, _)| {
-            let node = self
-                .graph
-                .find_resource(block)
-                .filter(|_| block.module.is_root());
-            node.is_some_and(|id| self.values.omitted.is_skippable(id))
+            (graph.find_resource(block))
+                .is_some_and(|id| is_split[graph.nodes[id].module] && omitted.is_skippable(id))
         });
         for address in blocks.flat_map(|(_, addresses)| addresses) {
             self.unclaimed.remove(address);
@@ -69,16 +91,17 @@ impl Walk<'_> {
     }
 
     pub(super) fn describe_interiors(&mut self) {
-        let graph = self.graph;
+        let (graph, is_split) = (self.graph, self.modules_to_split());
+        graph.split(&mut self.roles, &is_split);
         let mut members = BTreeMap::<(ModuleId, NodeId), Vec<NodeId>>::new();
         for (id, (node, role)) in graph.nodes.iter().zip(&self.roles).enumerate() {
             if let Some(interior) = role.interior {
                 members.entry((node.module, interior)).or_default().push(id);
             }
         }
-        members.retain(|(module, _), ids| match *module {
-            ROOT => self.is_root_interior(ids),
-            _ => ids.iter().any(|id| graph.nodes[*id].is_managed()),
+        members.retain(|&(module, _), ids| {
+            ids.iter().any(|id| graph.nodes[*id].is_managed())
+                && (!is_split[module] || self.is_split_interior(module, ids))
         });
         for ((module, _), ids) in members {
             let boundary = self.boundary(&ids);
@@ -88,7 +111,8 @@ impl Walk<'_> {
             };
             let mut interior = Interior {
                 module: graph.modules[module].config.path.clone(),
-                source: self.source(module, &ids),
+                is_split: is_split[module],
+                source: self.source(module, is_split[module].then_some(&ids[..])),
                 calls: self.calls(module, &ids),
                 blocks: BTreeMap::new(),
                 files: Vec::new(),
@@ -107,37 +131,70 @@ impl Walk<'_> {
         }
     }
 
-    /// Returns whether `members` are large enough to be skipped, or else were skipped as a whole.
-    fn is_root_interior(&self, members: &[NodeId]) -> bool {
-        let mut blocks = members
-            .iter()
-            .filter_map(|id| self.graph.config_resource(*id));
-        if members.iter().any(|id| self.is_omitted(*id, Site::ROOT)) {
-            return !blocks.any(|block| self.stored.contains_key(&block));
+    /// Returns whether each module is split from now on. The sizes include the skipped blocks, so a
+    /// full plan decides the same.
+    fn modules_to_split(&self) -> Vec<bool> {
+        let graph = self.graph;
+        let mut sizes = vec![(0, 0); graph.modules.len()];
+        for (id, (node, role)) in graph.nodes.iter().zip(&self.roles).enumerate() {
+            if role.interior.is_some() && self.values.instances[node.module].len() == 1 {
+                let (count, (large, all)) = (self.instance_count_of(id), &mut sizes[node.module]);
+                *all += count;
+                *large += if count >= MIN_BLOCK_INSTANCES {
+                    count
+                } else {
+                    0
+                };
+            }
         }
-        let counts = blocks.filter_map(|block| {
-            let (module, resource) = (ModuleInstance::root(), block.resource);
-            Some(
-                self.plan
-                    .resource_keys
-                    .get(&AbsResource { module, resource })?
-                    .len(),
-            )
+        let is_split = sizes.into_iter().enumerate().map(|(module, (large, all))| {
+            module == ROOT
+                || (large >= MIN_SPLIT_INSTANCES && large * 100 >= all * MIN_SPLIT_PERCENT)
         });
-        counts.sum::<usize>() >= MIN_ROOT_INSTANCES
+        is_split.collect()
     }
 
-    /// Returns source code that includes `members`. An override file can change any block.
-    fn source(&self, module: ModuleId, members: &[NodeId]) -> Vec<Span> {
+    /// Returns the number of instances of the block `id` in the instance of its module that has no
+    /// keys. A block that is skipped with its whole module has none.
+    fn instance_count_of(&self, id: NodeId) -> usize {
+        let Some(block) = self.graph.config_resource(id) else {
+            return 0;
+        };
+        let (module, resource) = (block.module.unkeyed_instance(), block.resource);
+        let block = AbsResource { module, resource };
+        let planned = self.plan.resource_keys.get(&block).map(|keys| keys.len());
+        let skipped = || self.plan.omitted.parts.get(&Part::Block(block)).copied();
+        planned.or_else(skipped).unwrap_or_default()
+    }
+
+    /// Returns whether `members` are large enough to be skipped, or else were skipped as a whole.
+    fn is_split_interior(&self, module: ModuleId, members: &[NodeId]) -> bool {
+        let site = Site {
+            module,
+            instance: 0,
+        };
+        if members.iter().any(|id| self.is_omitted(*id, site)) {
+            let mut blocks = (members.iter()).filter_map(|id| self.graph.config_resource(*id));
+            return !blocks.any(|block| self.stored.contains_key(&block));
+        }
+        let counts = members.iter().map(|id| self.instance_count_of(*id));
+        counts.sum::<usize>() >= MIN_BLOCK_INSTANCES
+    }
+
+    /// Returns source code that includes `members`, or else the whole module. An override file can
+    /// change any block.
+    fn source(&self, module: ModuleId, members: Option<&[NodeId]>) -> Vec<Span> {
         let declarations = &self.graph.modules[module].config.module;
         let files = &declarations.sources;
-        if module != ROOT || files.iter().any(|file| is_override(file.name())) {
+        let Some(members) = members.filter(|_| !files.iter().any(|file| is_override(file.name())))
+        else {
             return Vec::from_iter(files.iter().map(|file| file.span(0..file.text().len())));
-        }
+        };
         let spans = members
             .iter()
             .filter_map(|id| match &self.graph.nodes[*id].kind {
                 NodeKind::Local(local) => Some(local.span.to(local.expr.span())),
+                NodeKind::Output(output) => Some(output.span.to(output.value.span())),
                 NodeKind::Resource(node) => Some(node.block.span.to(node.block.body.span())),
                 _ => None,
             });

@@ -1,5 +1,7 @@
 //! Expands `module` blocks into their instances, and collects the outputs of those instances.
 
+use std::sync::Arc;
+
 use anneal_budget as budget;
 use anneal_tf_modules::Repetition;
 use anneal_tf_syntax::{Diagnostic, Span};
@@ -43,6 +45,8 @@ impl Walk<'_> {
         let Some((parent_module, call)) = self.graph.modules[module].caller else {
             return;
         };
+        let omitted = Arc::clone(&self.plan.omitted);
+        let split = omitted.split_modules();
         for parent in self.values.sites(parent_module) {
             let scope = self.scope(parent);
             let caller = scope.module().clone();
@@ -61,8 +65,8 @@ impl Walk<'_> {
             instances.extend(items.map(|item| {
                 let address = caller.child(call.name.clone(), item.key.clone());
                 ExpandedModule {
-                    is_omitted: (self.plan.omitted.parts)
-                        .contains_key(&Part::Module(address.clone())),
+                    is_omitted: split.contains(&address)
+                        || omitted.parts.contains_key(&Part::Module(address.clone())),
                     address,
                     parent,
                     item,

@@ -52,6 +52,7 @@ impl<'a> Walk<'a> {
             address: task.previous_address.as_ref().unwrap_or(&task.address),
             schema: &resource_type.schema,
             config: &task.config,
+            ignore_changes: &task.resource?.block.lifecycle.ignore_changes,
         };
         let before = self.current_value(task)?;
         let is_unchanged = task.config.is_wholly_known()

@@ -30,8 +30,8 @@ pub(super) struct Listing {
     pub(super) others: Vec<(Text, ResourceId)>,
 }
 
-/// The resources that a plan loads or skips together: a block of the root module, or those blocks of
-/// a module instance that [`ModuleRecords::blocks`] lists. Includes the checks of their conditions.
+/// The resources that a plan loads or skips together: a single block, or those blocks of a module
+/// instance that [`ModuleRecords::blocks`] lists. Includes the checks of their conditions.
 pub struct StoredPart {
     /// The prefix that the names of all `resources` share, such as `a.b` or `module.a[0]/`.
     pub prefix: Text,
@@ -40,6 +40,12 @@ pub struct StoredPart {
     pub(super) barriers: Vec<Text>,
     /// Whether [`is_unchanged`] holds for every resource.
     pub(super) is_unchanged: bool,
+}
+
+impl StoredPart {
+    pub fn is_module(&self) -> bool {
+        self.prefix.ends_with('/')
+    }
 }
 
 pub struct StoredResource {
@@ -165,8 +171,11 @@ impl Scan<'_> {
 
     /// Returns `None` unless the resource belongs to a block that can be skipped.
     fn locate(&mut self, name: &str) -> Option<Position> {
-        let (prefix, stem) = prefix_and_stem(name);
-        let block = self.records.blocks.binary_search(&unkeyed(stem)).ok()?;
+        let (module, stem) = module_and_stem(name);
+        let find = |name: &str| (self.records.blocks).binary_search_by(|it| (**it).cmp(name));
+        let block = find(&unkeyed(stem)).ok()?;
+        let is_split = module.is_empty() || find(module).is_ok();
+        let prefix = if is_split { stem } else { module };
         let Listing {
             parts, by_prefix, ..
         } = &mut self.listing;
@@ -217,16 +226,16 @@ fn is_unchanged(
         && state.deposed(resource.id).next().is_none()
 }
 
-/// Returns the [`StoredPart::prefix`] of a resource, and its name up to its key. For
+/// Returns the module of a resource, and its name up to its key. For
 /// `module.a[0]/b.c[1]`, these are `module.a[0]/` and `module.a[0]/b.c`. A key has no slash.
-pub(super) fn prefix_and_stem(name: &str) -> (&str, &str) {
+pub(super) fn module_and_stem(name: &str) -> (&str, &str) {
     let (module, own) = name.split_at(name.rfind('/').map_or(0, |slash| slash + 1));
     let stem = &name[..module.len() + own.find(['[', ':']).unwrap_or(own.len())];
-    (if module.is_empty() { stem } else { module }, stem)
+    (module, stem)
 }
 
 /// Returns `module.a/b.c:precondition` for `module.a[0]/b.c[1]:precondition`.
-pub(super) fn unkeyed(name: &str) -> String {
+pub fn unkeyed(name: &str) -> String {
     let mut result = String::with_capacity(name.len());
     for level in name.split_inclusive('/') {
         match level.find('[').zip(level.rfind(']')) {

@@ -9,10 +9,9 @@ mod skipped;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_changes::configuration::{ModuleRecords, PartShape, Retry, StoredPart, StoredStack};
+use anneal_changes::configuration::{ModuleRecords, PartShape, Retry, StoredPart};
+use anneal_tf_compile::input_digests;
 use anneal_tf_compile::late::LATE_KEY;
-use anneal_tf_compile::{InstanceRecord, input_digests};
-use anneal_tf_modules::address::ConfigResource;
 use anneal_tf_plan::{Part, PlannedChanges};
 use anneal_tf_value::{Name, Value};
 
@@ -108,9 +107,9 @@ impl<'a> Run<'a> {
                 .then(|| (address, records.digest(inputs, &compiled.digest, &uploads)))
         }));
         let (mut represented, mut needed) = (self.represented(), Vec::new());
-        let ordered = changes.filter(|_| stack.omitted.is_some());
-        let ordered = ordered.map(|changes| ordered_blocks(stack, changes));
-        let ordered = ordered.unwrap_or_default();
+        let ordered = changes.iter().flat_map(|changes| &changes.blocks.relevant);
+        let ordered = ordered.filter_map(|name| Some(managed_address(name)?.config_resource()));
+        let ordered = BTreeSet::from_iter(ordered);
         for (part, stored) in &session.skipped.parts {
             let digest = plan
                 .interiors
@@ -194,18 +193,4 @@ fn plans_omitted_block(plan: &PlannedChanges) -> bool {
         (plan.omitted).has_part_of(&change.address.module, &change.address.resource)
             && (plan.omitted.blocks).contains(&change.address.config_resource())
     })
-}
-
-/// Returns the resource blocks whose dependencies can affect the order in which the plan deletes
-/// objects.
-fn ordered_blocks(stack: &StoredStack, changes: &Changes) -> BTreeSet<ConfigResource> {
-    let names = changes.blocks.by_name.keys();
-    let addresses = names.filter_map(|name| managed_address(name));
-    let mut blocks: BTreeSet<_> = addresses.map(|it| it.config_resource()).collect();
-    if !blocks.is_empty() {
-        let fragments = BTreeSet::from_iter(stack.instances.iter().map(|it| &*it.fragment));
-        let records = fragments.into_iter().filter_map(InstanceRecord::parse);
-        blocks.extend(records.flat_map(|it| it.dependency_blocks()));
-    }
-    blocks
 }

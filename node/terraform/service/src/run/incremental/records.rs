@@ -77,16 +77,21 @@ impl<'a> Records<'a> {
         for interior in plan.interiors.all() {
             let module = interior.module.unkeyed_instance();
             // A block without a digest would only cost every plan another attempt.
-            if module.is_root()
+            if interior.is_split
                 && (interior.key(&module)).is_none_or(|it| !digests.contains_key(&it))
             {
                 continue;
             }
             let addresses = (interior.blocks.keys())
                 .map(|resource| resource.instance(&module, InstanceKey::None));
-            blocks.extend(addresses.map(|address| address.to_resource_name()));
+            for name in addresses.map(|address| address.to_resource_name()) {
+                let slash = name.rfind('/').filter(|_| interior.is_split);
+                blocks.extend(slash.map(|slash| name[..=slash].to_owned()));
+                blocks.push(name);
+            }
         }
         blocks.sort_unstable();
+        blocks.dedup();
         let mut digests = Vec::from_iter(digests.values().copied());
         digests.sort_unstable();
         ModuleRecords {

@@ -52,7 +52,11 @@ impl<'a> Skipped<'a> {
             let mut resources = stored.resources.iter();
             let address = resources.find_map(|resource| managed_address(&resource.name))?;
             omitted.instances += count;
-            let part = Part::of(&address.module, &address.resource);
+            let part = if stored.is_module() {
+                Part::Module(address.module)
+            } else {
+                Part::block(&address.module, &address.resource)
+            };
             counts.push((part.clone(), count));
             skipped.parts.push((part, stored));
         }
