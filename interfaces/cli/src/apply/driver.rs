@@ -1,5 +1,7 @@
 //! Plans, confirms and applies a change. Templates and `.tf` files supply their own plans.
 
+use std::sync::atomic::AtomicBool;
+
 use anneal_client::{Error, Goal, StackName, v1};
 
 use crate::cli::{OutputFormat, WaitMode};
@@ -38,6 +40,8 @@ pub(super) struct Commit<'a> {
     pub(super) columns: EventColumns,
     /// See [`CommittedChange::own_changes`].
     pub(crate) own_changes: Option<OwnChanges>,
+    /// See [`CommittedChange::has_all_outputs`].
+    pub(super) has_all_outputs: Option<&'a AtomicBool>,
     /// Whether the command applies no further plan.
     pub(super) is_last: bool,
 }
@@ -136,6 +140,7 @@ impl Driver<'_> {
         change.refresh_external = false;
         change.columns = plan.columns;
         change.own_changes = plan.own_changes;
+        change.has_all_outputs = plan.has_all_outputs;
         if is_interrupted {
             report_interrupted(ctx, session, &change, goal).await?;
         } else if plan.is_last || ctx.format() == OutputFormat::Table {

@@ -123,6 +123,7 @@ impl PlanRequest {
         submission.plan_id = Some(plan_id);
         let commit = Commit {
             own_changes: None,
+            has_all_outputs: None,
             stack,
             destroys_stack: self.destroys_stack(),
             columns: match resources {

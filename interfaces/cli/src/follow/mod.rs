@@ -15,6 +15,7 @@ mod report;
 mod stop;
 
 use std::pin::pin;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use anneal_client::{
@@ -83,6 +84,8 @@ pub(crate) struct CommittedChange<'a> {
     /// overtaken it.
     pub(crate) own_changes: Option<OwnChanges>,
     pub(crate) printed: PrintedOutput,
+    /// Set when the stack is reported as converged, with a value for every output.
+    pub(crate) has_all_outputs: Option<&'a AtomicBool>,
 }
 
 impl<'a> CommittedChange<'a> {
@@ -101,6 +104,7 @@ impl<'a> CommittedChange<'a> {
             columns: EventColumns::default(),
             own_changes: None,
             printed: PrintedOutput::default(),
+            has_all_outputs: None,
         }
     }
 
@@ -118,6 +122,7 @@ impl<'a> CommittedChange<'a> {
             columns: EventColumns::default(),
             own_changes: None,
             printed: PrintedOutput::default(),
+            has_all_outputs: None,
         }
     }
 

@@ -1,6 +1,8 @@
 //! Reports the result of a change and selects the exit code. Text output includes reasons and
 //! hints, and JSON output is the stack itself.
 
+use std::sync::atomic::Ordering;
+
 use anneal_client::{Error, Goal, Read, StackName, v1};
 use anneal_tf_workdir::outputs;
 
@@ -249,6 +251,10 @@ pub(crate) async fn report_reached(
             result.await.unwrap_or(observed)
         }
     };
+    if let Some(has_all_outputs) = change.has_all_outputs {
+        let has_values = stack.outputs.iter().all(|output| output.error.is_empty());
+        has_all_outputs.store(stack.status == "converged" && has_values, Ordering::Relaxed);
+    }
     let mut out = Out::new();
     match ctx.format() {
         OutputFormat::Json => out.stack(stack, false)?,

@@ -28,7 +28,7 @@ pub fn validate(context: Context<'_>) -> Diagnostics {
     let report = Report::default();
     Refactorings::new(context.config, &report);
     if let Some(graph) = Graph::new(context, &[], &report) {
-        validate_graph(&graph, &report, [].into_iter());
+        validate_graph(&graph, &report, &Options::default(), [].into_iter());
     }
     finish(report)
 }
@@ -36,10 +36,13 @@ pub fn validate(context: Context<'_>) -> Diagnostics {
 fn validate_graph(
     graph: &Graph<'_>,
     report: &Report,
+    planned: &Options,
     stored: impl Iterator<Item = ConfigResource>,
 ) {
     let (options, state) = (Options::default(), State::default());
-    Walk::new(graph, report, Mode::Validate, &options, &state).evaluate_except(stored);
+    let mut walk = Walk::new(graph, report, Mode::Validate, &options, &state);
+    walk.deselect_skipped_locals(planned);
+    walk.evaluate_except(stored);
 }
 
 /// Validates a configuration, then plans its changes. The plan is `None` if there are errors.
@@ -142,6 +145,7 @@ fn try_plan(
     validate_graph(
         &graph,
         report,
+        options,
         omitted.chain(may_be_unchanged.map(|it| it.config_resource())),
     );
     if report.error_count() > 0 {

@@ -8,6 +8,7 @@ pub(crate) mod edit;
 
 use std::cell::Cell;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, RequestId, StackName};
@@ -50,6 +51,8 @@ struct Applier<'a> {
     files: ReturnedFiles,
     /// The changes of the plans that have been applied so far.
     total: Cell<Applied>,
+    /// Whether the report of the last plan has shown a value for every output.
+    has_all_outputs: AtomicBool,
 }
 
 /// Plans the configuration in `directory`, and applies the plan if the operator confirms.
@@ -320,11 +323,14 @@ impl<'a> Applier<'a> {
             has_color: flags.color(),
             files,
             total: Cell::default(),
+            has_all_outputs: AtomicBool::default(),
         }
     }
 
     async fn conclude(&self, request: &ConfigurationRequest) -> Outcome {
-        if self.driver.wait_mode == WaitMode::UntilCommitted {
+        // Evaluating the outputs again takes a storage read for each attribute that they use.
+        let is_done = self.ctx.compatible.is_none() && self.has_all_outputs.load(Ordering::Relaxed);
+        if is_done || self.driver.wait_mode == WaitMode::UntilCommitted {
             return Ok(());
         }
         compatible::conclude(self.ctx, self.session, request, self.total.get()).await
@@ -551,7 +557,9 @@ impl<'a> Applier<'a> {
     ) -> Outcome<Submitted> {
         let (client, stack) = (&self.session.client, &request.stack());
         self.check_backend(request, plan, source).await?;
+        self.has_all_outputs.store(false, Ordering::Relaxed);
         let commit = Commit {
+            has_all_outputs: Some(&self.has_all_outputs),
             stack,
             destroys_stack: destroys_stack(request),
             columns: EventColumns::for_plan(&stack.name, &plan.resources),

@@ -415,6 +415,7 @@ impl Check {
             columns: Default::default(),
             own_changes: None,
             printed: Default::default(),
+            has_all_outputs: None,
         };
         crate::follow::wait_quietly(ctx, session, change, REPAIRED, self.wait.mode()).await
     }

@@ -76,6 +76,21 @@ impl Walk<'_> {
         self.values.omitted.is_skippable(id) && self.values.module(site).is_omitted
     }
 
+    /// Keeps validation from evaluating the locals of the blocks that a plan with `options` skips.
+    /// Such a local often decodes a large file.
+    pub(crate) fn deselect_skipped_locals(&mut self, options: &Options) {
+        let (graph, omitted) = (self.graph, options.omitted.as_ref());
+        let Some(omitted) = omitted.filter(|it| !it.split_modules().is_empty()) else {
+            return;
+        };
+        let is_split = were_split(graph, omitted);
+        let is_skipped = skippable(graph, &roles(graph, options), omitted);
+        for (id, node) in graph.nodes.iter().enumerate() {
+            let is_local = matches!(node.kind, NodeKind::Local(_));
+            self.selected[id] &= !(is_local && is_split[node.module] && is_skipped[id]);
+        }
+    }
+
     /// Keeps the plan from deleting the loaded objects of a block that is skipped with its interior.
     /// [`Self::is_split_interior`] makes the caller discard such a plan.
     pub(super) fn ignore_objects_of_skipped_blocks(&mut self) {
