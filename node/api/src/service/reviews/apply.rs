@@ -102,7 +102,7 @@ impl Api {
     async fn reviewed_submission(&self, entry: &Entry) -> Result<ReceivedSubmission, Status> {
         let content = self.review_content(entry, Parts::All).await?;
         let submission = content.and_then(|it| it.submission);
-        let submission = submission.ok_or_else(|| wrong_state(&entry))?;
+        let submission = submission.ok_or_else(|| wrong_state(entry))?;
         let mut received = self.receive_whole(submission).await?;
         let v1::Review {
             planned_by,

@@ -132,7 +132,7 @@ impl Reviews for Api {
         let message = on_leader!(self, request, ReviewsClient, approve);
         self.decide(message, "approve_review", |entry| {
             if entry.review.state() != ReviewState::Pending {
-                return Err(wrong_state(&entry));
+                return Err(wrong_state(entry));
             }
             if let Some(reason) = conflict_of_interest(entry, &approver) {
                 return Err(status(Code::PermissionDenied, "self_approval", &reason));
@@ -168,7 +168,7 @@ impl Reviews for Api {
         let message = on_leader!(self, request, ReviewsClient, reject);
         self.decide(message, "reject_review", |entry| {
             if !entry.is_waiting() {
-                return Err(wrong_state(&entry));
+                return Err(wrong_state(entry));
             }
             entry.review.rejected_by = identity.name;
             Ok(ReviewState::Rejected)
