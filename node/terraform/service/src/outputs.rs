@@ -7,10 +7,9 @@ use anneal_definition::{Compiled, CompiledOutput, KnownValue, Lookup};
 use anneal_tf_compile::{constant_output, output_references, output_value};
 use anneal_tf_modules::Config;
 use anneal_tf_plan::PlannedChanges;
-use anneal_tf_value::Value;
 use bytes::Bytes;
 
-use crate::stored::{Stored, is_tainted};
+use crate::stored::Stored;
 
 /// Maximum total size of [`last_values`] in bytes, because a head must fit in a single log entry.
 /// After a failed apply, reading an output that did not fit is an error.
@@ -67,42 +66,13 @@ pub(crate) fn last_values(
     values.collect()
 }
 
-/// Returns the value that users and other stacks see for a stored output. That is the last value if
-/// an unfinished apply has left an object that the output reads missing or unusable.
-pub(crate) fn shown_value(name: &str, body: &[u8], stored: &Stored<'_>) -> Option<Value> {
-    let value = output_value(body, stored).ok();
-    let is_rejected = |resource: &str| {
-        stored
-            .current
-            .get(resource)
-            .copied()
-            .is_some_and(is_tainted)
-            || !is_settled(&format!("{resource}:postcondition"), stored)
-    };
-    let is_usable = || {
-        value.as_ref().is_some_and(Value::is_wholly_known)
-            && !(output_references(body).iter().flatten()).any(|it| is_rejected(&it.resource))
-    };
-    match stored.stack.last_outputs.get(name) {
-        Some(last) if stored.stack.is_applying && !is_usable() => output_value(last, stored).ok(),
-        _ => value,
-    }
-}
-
-fn is_settled(name: &str, stored: &Stored<'_>) -> bool {
-    match stored.current.get(name) {
-        Some(instance) => instance.is_settled,
-        None => !stored.stack.declared.contains(name),
-    }
-}
-
 /// Returns whether the resources that the output `body` reads are applied, and have passed their
 /// postconditions.
 fn has_settled(body: &[u8], stored: &Stored<'_>) -> bool {
     output_references(body).is_some_and(|references| {
         let mut names = references.iter().map(|reference| &reference.resource);
         names.all(|name| {
-            is_settled(name, stored) && is_settled(&format!("{name}:postcondition"), stored)
+            stored.is_settled(name) && stored.is_settled(&format!("{name}:postcondition"))
         })
     })
 }

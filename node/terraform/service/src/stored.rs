@@ -11,7 +11,7 @@ use anneal_definition::provider::{
 use anneal_definition::{KnownValue, Lookup, ParameterValues};
 use anneal_terraform::{PortableState, typed};
 use anneal_tf_compile::late::{LATE_KEY, LateProvider};
-use anneal_tf_compile::{InstanceRecord, is_auxiliary};
+use anneal_tf_compile::{InstanceRecord, is_auxiliary, output_references, output_value};
 use anneal_tf_modules::address::{
     ConfigResource, InstanceAddress, ProviderConfigAddress, ResourceMode,
 };
@@ -26,8 +26,6 @@ use anneal_tf_value::{Marks, Name, Path, Step, Value, json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value as Json;
-
-use crate::outputs::shown_value;
 
 /// A stored stack, indexed by resource name.
 pub(crate) struct Stored<'a> {
@@ -151,13 +149,39 @@ impl<'a> Stored<'a> {
             return Ok(state);
         }
         for (name, body) in &self.stack.outputs {
-            let value = shown_value(name, body, self);
+            let value = self.shown_output(name, body);
             if let Some(value) = value.filter(|it| it.is_wholly_known() && !it.is_null()) {
                 let (value, marks) = value.unmark_deep();
                 (state.outputs).insert(name.as_str().into(), value.with_marks(marks));
             }
         }
         Ok(state)
+    }
+
+    /// Returns the value that users and other stacks see for an output. That is the last value if an
+    /// unfinished apply has left an object that the output reads missing or unusable.
+    fn shown_output(&self, name: &str, body: &[u8]) -> Option<Value> {
+        let value = output_value(body, self).ok();
+        let is_rejected = |resource: &str| {
+            (self.current.get(resource).copied()).is_some_and(is_tainted)
+                || !self.is_settled(&format!("{resource}:postcondition"))
+        };
+        let is_usable = || {
+            value.as_ref().is_some_and(Value::is_wholly_known)
+                && !(output_references(body).iter().flatten()).any(|it| is_rejected(&it.resource))
+        };
+        match self.stack.last_outputs.get(name) {
+            Some(last) if self.stack.is_applying && !is_usable() => output_value(last, self).ok(),
+            _ => value,
+        }
+    }
+
+    /// Returns whether the resource `name` has no work left.
+    pub(crate) fn is_settled(&self, name: &str) -> bool {
+        match self.current.get(name) {
+            Some(instance) => instance.is_settled,
+            None => !self.stack.declared.contains(name),
+        }
     }
 
     /// Maps each provider in `state` to the plugin with which the stack's objects were last
