@@ -56,10 +56,11 @@ if [ ! -d "$released" ]; then
   git archive "$commit" | tar -x -m -C "$scratch/source"
   (
     cd "$scratch/source"
-    # Nothing is linked, so the bindings need not compile RocksDB. Release 0.2.0 checks only that the
-    # library's file exists.
+    # Nothing is linked, so the bindings need not compile RocksDB. A release checks only that the
+    # library's file exists, and that the headers are recent.
     touch "$scratch/librocksdb.so"
-    export ROCKSDB_LIB_DIR=$scratch SNAPPY_LIB_DIR=$scratch
+    bindings=$("$cargo" metadata --locked --format-version 1 | grep -o '[^"]*/librocksdb-sys-[^"/]*/Cargo.toml')
+    export ROCKSDB_LIB_DIR=$scratch SNAPPY_LIB_DIR=$scratch ROCKSDB_INCLUDE_DIR=${bindings%/*}/rocksdb/include
     document "$home/target" "$released.partial" --no-default-features
   )
   mv "$released.partial" "$released"
