@@ -32,8 +32,11 @@ const HASHABLE: &[&str] = &[
     ".anneal.v1.Deposed",
     ".anneal.v1.Event",
     ".anneal.v1.ExplainReply",
+    ".anneal.v1.PreviewResource",
     ".anneal.v1.Problem",
     ".anneal.v1.Reason",
+    ".anneal.v1.RecordedPlan",
+    ".anneal.v1.Revision",
 ];
 
 /// Enums that can gain values without breaking a `match` in a client. Marking a released enum is

@@ -41,6 +41,7 @@ impl Preview {
                 None => return Ok(None),
                 Some(v1::PreviewItem {
                     item: Some(Item::Resource(resource)),
+                    ..
                 }) => return Ok(Some(resource)),
                 Some(_) => {}
             }

@@ -3,6 +3,7 @@
 
 /// A tag that Anneal maintains, and that `--tag` neither sets nor removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum LinkTag {
     /// The digest of the stack's key.
     Identity,

@@ -12,6 +12,24 @@ pub const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 /// time after which keep-alives close a connection.
 const MAX_SILENCE: Duration = Duration::from_secs(3);
 
+impl From<Item> for PreviewItem {
+    fn from(item: Item) -> Self {
+        Self {
+            item: Some(item),
+            progress: None,
+        }
+    }
+}
+
+impl From<PlanProgress> for PreviewItem {
+    fn from(progress: PlanProgress) -> Self {
+        Self {
+            item: None,
+            progress: Some(progress),
+        }
+    }
+}
+
 /// Passes the leading progress items to `report`, and returns the first other item.
 ///
 /// # Errors
@@ -26,7 +44,8 @@ pub async fn first_result(
         let next = items.message().await;
         match next.map_err(|error| after_silence(error, since.elapsed()))? {
             Some(PreviewItem {
-                item: Some(Item::Progress(progress)),
+                progress: Some(progress),
+                ..
             }) => report(progress),
             Some(item) => return Ok(item),
             None => return Err(Status::internal("the preview ended without a plan")),

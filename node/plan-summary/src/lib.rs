@@ -12,7 +12,7 @@ use anneal_message::Totals;
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 
 pub use self::hidden::add_hidden_changes;
-pub use self::record::{Base, Record, RecordedChange, Reviewed, Stale, id_of};
+pub use self::record::{Base, Record, RecordedChange, Reviewed, Stale, has_only_idled, id_of};
 
 /// Maximum total size of the values in one plan, in bytes. A large stack would not fit in a
 /// response, so properties beyond this limit are listed without their values.
@@ -42,7 +42,7 @@ impl PlanReport {
         std::iter::once(Item::Summary(self.summary))
             .chain(self.resources.into_iter().map(Item::Resource))
             .chain(documents.flat_map(|(kind, data)| document_parts(*kind, data)))
-            .map(|item| v1::PreviewItem { item: Some(item) })
+            .map(v1::PreviewItem::from)
             .collect()
     }
 }

@@ -110,6 +110,12 @@ pub fn id_of(encoded: &[u8]) -> String {
     blake3::hash(encoded).to_hex()[..ID_DIGITS].to_owned()
 }
 
+/// Returns whether a stack at `revision` is still as it was at `base`, apart from its stored source.
+/// `idle_revisions` counts the latest revisions that have changed nothing else.
+pub fn has_only_idled(base: u64, revision: u64, idle_revisions: u64) -> bool {
+    (revision.checked_sub(base)).is_some_and(|newer| newer <= idle_revisions)
+}
+
 impl Record {
     /// Starts the record of a plan for `base`.
     pub fn new(base: Base) -> Self {
@@ -123,6 +129,13 @@ impl Record {
             revision,
             predecessor: predecessor.or(Some(0)),
             ..Self::default()
+        }
+    }
+
+    /// Takes the base revision of `reviewed`, if the stack has had only idle revisions since.
+    pub fn skip_idle_revisions(&mut self, reviewed: &Self, idle_revisions: u64) {
+        if has_only_idled(reviewed.revision, self.revision, idle_revisions) {
+            self.revision = reviewed.revision;
         }
     }
 

@@ -16,6 +16,7 @@ mod user;
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::{fmt, fs};
@@ -103,6 +104,11 @@ pub struct Sandbox {
     shared: Option<Arc<Shared>>,
     run: Option<Arc<SharedRun>>,
 }
+
+// Released programs may rely on these traits. A run's settings never change, so a panic cannot
+// leave them half updated.
+impl UnwindSafe for Sandbox {}
+impl RefUnwindSafe for Sandbox {}
 
 struct SharedRun {
     run: Run,

@@ -215,7 +215,7 @@ pub enum Feature {
     /// Enables `StackOptions::lacks_check_credentials` and `Change::Stop`. The next plan of a
     /// configuration continues the work of a paused stack.
     JobRuns,
-    /// Enables `Difference::record` and `RevisionRow::follows_unfinished`.
+    /// Enables `Difference::record`, `Difference::is_idle` and `RevisionRow::follows_unfinished`.
     RevisionRecords,
     /// Enables `StackOptions::source` and `StackOptions::reviews_when_out_of_date`. Members honour
     /// the planned outputs in a preview.

@@ -142,6 +142,7 @@ impl ApplyContext<'_> {
             .options
             .take_if(|options| rule_set(self.state).needs_no_revision(before, options));
         let record = difference.record.take();
+        let is_idle = std::mem::take(&mut difference.is_idle);
         // Do not create a revision if the submission changes nothing. A plan with explicit actions
         // always gets a revision, which prevents the same plan from being applied twice.
         if difference == Difference::default()
@@ -156,7 +157,7 @@ impl ApplyContext<'_> {
             return Ok(true);
         }
         difference.options = difference.options.or(linked);
-        (difference.consent, difference.record) = (consent, record);
+        (difference.consent, difference.record, difference.is_idle) = (consent, record, is_idle);
         let declared = check_difference(self.state, id, &difference, cause)?;
         let revision = self.revise(id, &difference, cause, declared);
         if is_queued {

@@ -170,6 +170,8 @@ pub enum Purpose<'a> {
 pub struct StoredStack {
     pub id: u64,
     pub revision: u64,
+    /// How many of the latest revisions have changed only the stored source.
+    pub idle_revisions: u64,
     pub is_deleting: bool,
     pub is_converged: bool,
     /// Whether the cluster supports [`ConfigurationPlan::postponed`].

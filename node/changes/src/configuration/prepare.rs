@@ -298,6 +298,7 @@ impl ConfigurationSources<'_> {
         let is_unpublished = (base.as_ref())
             .is_some_and(|base| replica.read(|state| run::is_unpublished(state, base.id)));
         let run = run.record(is_unpublished, &mut difference)?;
+        difference.is_idle = !plan.summary.has_changes && run::changes_only_source(&difference);
         let settings = header.configuration.as_ref();
         let is_partial = settings.is_some_and(v1::Configuration::is_partial);
         if let Some(stack) = stack.filter(|_| is_partial) {

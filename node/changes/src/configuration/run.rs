@@ -200,7 +200,7 @@ impl<'a> Run<'a> {
 
     /// Adds the run to the parameters in `difference`, and returns the id for its credentials.
     ///
-    /// A run without work keeps the earlier record. A new revision would make saved plans stale.
+    /// A run without work keeps the earlier record, and so creates no revision.
     pub(super) fn record(
         &self,
         is_unpublished: bool,
@@ -246,10 +246,14 @@ impl<'a> Run<'a> {
 }
 
 pub(super) fn is_empty(difference: &Difference) -> bool {
+    difference.head.is_none() && changes_only_source(difference)
+}
+
+/// Returns whether `difference` changes at most the head and the parameters.
+pub(super) fn changes_only_source(difference: &Difference) -> bool {
     difference.set.is_empty()
         && difference.remove.is_empty()
         && difference.imports.is_empty()
-        && difference.head.is_none()
         && difference.options.is_none()
         && difference.consent.plan_items().is_empty()
         && (difference.consent.actions()).is_none_or(|actions| actions.count() == 0)

@@ -49,6 +49,7 @@ pub(super) fn read(
     let mut stack = StoredStack {
         id: current.id.0,
         revision: current.revision.0,
+        idle_revisions: current.idle_revisions,
         is_deleting: current.deleting,
         is_converged: replica.is_converged(current.id),
         can_postpone_deletions: has_permits(replica),

@@ -135,6 +135,7 @@ impl StackReader for FakeStore {
         let now = CurrentStack {
             id: StackId(1),
             revision: Revision(self.revision),
+            idle_revisions: 0,
             settled_revision: Revision(self.settled),
             undo_target: Revision(self.settled),
             options: self.options.clone(),

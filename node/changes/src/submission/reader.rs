@@ -28,6 +28,8 @@ pub struct CurrentStack {
     pub id: StackId,
     /// The newest revision.
     pub revision: Revision,
+    /// How many of the latest revisions have changed only the stored source.
+    pub idle_revisions: u64,
     /// The last revision at which the stack converged. This is the default target of a rollback.
     pub settled_revision: Revision,
     /// The revision that preceded the unfinished change, if that is newer than `settled_revision`.

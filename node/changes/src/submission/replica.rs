@@ -338,6 +338,7 @@ pub fn current_stack(id: StackId, row: &StackRow) -> CurrentStack {
     CurrentStack {
         id,
         revision: row.revision,
+        idle_revisions: row.idle_revisions,
         settled_revision: row.settled_revision,
         undo_target: row.undo_target(),
         options: row.options.clone(),

@@ -87,7 +87,7 @@ impl Submitter {
         });
         let encoded = encode(&ChangeContext::of(&received)?, change);
         let parts = document_parts(Kind::Record, &encoded).chain(verified);
-        Ok(parts.map(|it| v1::PreviewItem { item: Some(it) }).collect())
+        Ok(parts.map(v1::PreviewItem::from).collect())
     }
 
     /// Commits a Terraform change that was planned on another member. `items` is the output of that

@@ -13,7 +13,16 @@ use super::{DecodeError, consent, operation, parts, permit, required};
 
 pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
     use change_stack::Change as To;
-    let to = match &change.change {
+    let mut command = proto::ChangeStack {
+        request: parts::request(&change.request),
+        namespace: parts::text(&change.namespace),
+        name: parts::text(&change.name),
+        change: None,
+        stop_revision: None,
+        by: parts::optional_text(&change.author),
+        credentials: parts::optional_text(&change.credentials),
+    };
+    command.change = Some(match &change.change {
         Change::Create { difference } => To::Create(from_difference(difference)),
         Change::Update { base, difference } => To::Update(proto::UpdateStack {
             base: base.0,
@@ -40,7 +49,10 @@ pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
             allow_finish: false,
         } => To::Cancel(proto::Nothing {}),
         Change::Cancel { allow_finish: true } => To::CancelTheRest(proto::Nothing {}),
-        Change::Stop { revision } => To::StopRevision(revision.0),
+        Change::Stop { revision } => {
+            command.stop_revision = Some(revision.0);
+            return command;
+        }
         Change::Abandon { base } => To::Abandon(proto::DeleteStack {
             is_planned: false,
             base: base.map(|revision| revision.0),
@@ -60,23 +72,31 @@ pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
         Change::DeleteSnapshot { id } => To::DeleteSnapshot(proto::DeleteSnapshot {
             id: parts::request(id),
         }),
-    };
-    proto::ChangeStack {
-        request: parts::request(&change.request),
-        namespace: parts::text(&change.namespace),
-        name: parts::text(&change.name),
-        change: Some(to),
-        by: parts::optional_text(&change.author),
-        credentials: parts::optional_text(&change.credentials),
-    }
+    });
+    command
 }
 
 pub(super) fn read_change_stack(change: proto::ChangeStack) -> Result<ChangeStack, DecodeError> {
+    let to = match change.stop_revision.map(Revision) {
+        Some(revision) => Change::Stop { revision },
+        None => read_change(required(
+            change.change,
+            "a `ChangeStack` command is missing its `change` field",
+        )?)?,
+    };
+    Ok(ChangeStack {
+        request: parts::read_request(&change.request)?,
+        namespace: change.namespace.into(),
+        name: change.name.into(),
+        author: parts::read_optional_text(change.by),
+        change: to,
+        credentials: parts::read_optional_text(change.credentials),
+    })
+}
+
+fn read_change(change: change_stack::Change) -> Result<Change, DecodeError> {
     use change_stack::Change as From;
-    let to = match required(
-        change.change,
-        "a `ChangeStack` command is missing its `change` field",
-    )? {
+    Ok(match change {
         From::Create(difference) => Change::Create {
             difference: read_difference(Some(difference))?,
         },
@@ -100,9 +120,6 @@ pub(super) fn read_change_stack(change: proto::ChangeStack) -> Result<ChangeStac
             allow_finish: false,
         },
         From::CancelTheRest(proto::Nothing {}) => Change::Cancel { allow_finish: true },
-        From::StopRevision(revision) => Change::Stop {
-            revision: Revision(revision),
-        },
         From::Abandon(abandon) => Change::Abandon {
             base: abandon.base.map(Revision),
         },
@@ -118,14 +135,6 @@ pub(super) fn read_change_stack(change: proto::ChangeStack) -> Result<ChangeStac
         From::DeleteSnapshot(snapshot) => Change::DeleteSnapshot {
             id: parts::read_request(&snapshot.id)?,
         },
-    };
-    Ok(ChangeStack {
-        request: parts::read_request(&change.request)?,
-        namespace: change.namespace.into(),
-        name: change.name.into(),
-        author: parts::read_optional_text(change.by),
-        change: to,
-        credentials: parts::read_optional_text(change.credentials),
     })
 }
 
@@ -187,6 +196,7 @@ fn from_difference(difference: &Difference) -> proto::Difference {
         imports: parts::imports(&difference.imports),
         action: operation::action(difference.action),
         goes_on: difference.automatic,
+        is_idle: difference.is_idle,
         consent: consent::scope(difference.consent.scope()),
         sender: consent::sender(&difference.consent),
         approval,
@@ -217,6 +227,7 @@ fn read_difference(difference: Option<proto::Difference>) -> Result<Difference, 
         imports: parts::read_imports(difference.imports),
         action: operation::read_action(difference.action)?,
         automatic: difference.goes_on,
+        is_idle: difference.is_idle,
         record: difference.record.map(read_blob).transpose()?,
         consent: match difference.plan {
             Some(plan) => Consent::Permits(Box::new(permit::read_plan(plan)?)),

@@ -46,6 +46,7 @@ pub(super) fn stack(row: &StackRow) -> proto::StackRow {
         queue: row.queue.iter().map(pending).collect(),
         created_wall_ms: row.created_wall_ms,
         revised_wall_ms: row.revised_wall_ms,
+        idle_revisions: row.idle_revisions,
         telling: row
             .settling
             .iter()
@@ -126,6 +127,7 @@ pub(super) fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> 
             .collect::<Result<_, _>>()?,
         created_wall_ms: row.created_wall_ms,
         revised_wall_ms: row.revised_wall_ms,
+        idle_revisions: row.idle_revisions,
         settling: row
             .telling
             .iter()

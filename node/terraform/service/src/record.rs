@@ -119,7 +119,10 @@ impl Record {
             is_directory_lost,
             ..RunRecord::default()
         };
-        let plan = anneal_plan_summary::Record::new(base(request));
+        let mut plan = anneal_plan_summary::Record::new(base(request));
+        if let Some((reviewed, stack)) = reviewed.zip(request.stack) {
+            plan.skip_idle_revisions(&reviewed.plan, stack.idle_revisions);
+        }
         Self { plan, run }
     }
 

@@ -412,6 +412,16 @@ fn changes() -> Vec<(&'static str, CommandKind)> {
                 },
             },
         ),
+        (
+            "change_idle",
+            Change::Update {
+                base,
+                difference: Difference {
+                    is_idle: true,
+                    ..Difference::new(Consent::Submission)
+                },
+            },
+        ),
         ("change_abandon", Change::Abandon { base: Some(base) }),
         ("change_begin_check", Change::BeginCheck),
         (
@@ -495,6 +505,7 @@ fn difference() -> Difference {
         action: None,
         automatic: false,
         record: None,
+        is_idle: false,
         consent: Consent::Submission,
     }
 }

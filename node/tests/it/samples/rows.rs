@@ -702,6 +702,7 @@ pub(super) fn stack(stop: Option<StopReason>, deadline: Option<Deadline>) -> Sta
         ],
         created_wall_ms: 1_700_000_000_000,
         revised_wall_ms: 1_700_000_000_001,
+        idle_revisions: 0,
         settling: Vec::new(),
         unsettling: Vec::new(),
         deferred_instances: Default::default(),

@@ -282,6 +282,8 @@ pub struct Difference {
     pub consent: Consent,
     /// The plan and the note that the revision keeps. By itself, a record creates no revision.
     pub record: Option<Blob>,
+    /// Set if the plan showed no changes, and only stores a new source, such as an edited comment.
+    pub is_idle: bool,
 }
 
 /// An empty change that permits no destruction. Whoever proposes a change must state its consent.
@@ -304,6 +306,7 @@ impl Difference {
             action: None,
             automatic: false,
             record: None,
+            is_idle: false,
             consent,
         }
     }

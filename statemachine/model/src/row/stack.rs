@@ -59,6 +59,8 @@ pub struct StackRow {
     pub created_wall_ms: u64,
     /// Time of the latest revision, in milliseconds since the Unix epoch.
     pub revised_wall_ms: u64,
+    /// How many of the latest revisions, in a row, were idle. They make no earlier plan stale.
+    pub idle_revisions: u64,
     /// The last stack-level action, or `None` if no action has been recorded.
     pub last_action: Option<LastAction>,
     /// Set if deleting the stack leaves its objects in place.
@@ -164,6 +166,7 @@ impl StackRow {
             deferred_resources: BTreeSet::new(),
             created_wall_ms: wall_ms,
             revised_wall_ms: wall_ms,
+            idle_revisions: 0,
             last_action: None,
             abandoning: false,
             snapshots: Vec::new(),

@@ -65,7 +65,9 @@ impl ApplyContext<'_> {
         self.record_revision(id, revision, undo, difference.record.as_ref());
         self.replace_head_and_parameters(id, difference);
         let wall_ms = self.stamp.wall_ms;
+        let is_idle = difference.is_idle && self.state.has(Feature::RevisionRecords);
         let row = self.edit_stack(id);
+        row.idle_revisions = if is_idle { row.idle_revisions + 1 } else { 0 };
         // A change that builds on a live revision is rolled back to that revision, and no further.
         if std::mem::take(&mut row.permits.is_live) && cause == RevisionCause::Declared {
             row.settled_revision = row.revision;

@@ -77,6 +77,34 @@ fn saved_plan_is_stale_after_another_apply() {
 }
 
 #[test]
+fn saved_plan_and_review_survive_applies_without_changes() {
+    let project = Project::new(CHAIN).served();
+    project.apply();
+    project.edit("one", "two");
+    project.ok(&["plan", "--out", "../saved"]);
+    let review: serde_json::Value = (project.anneal())
+        .json(&["plan", "--request-review"])
+        .unwrap();
+    let state = || {
+        let show = ["review", "show", review["id"].as_str().unwrap()];
+        project.anneal().json::<serde_json::Value>(&show).unwrap()["state"].clone()
+    };
+    project.edit("two", "one");
+    for comment in ["# first", "# second"] {
+        project.write("note.tf", comment);
+        project.apply();
+    }
+    assert_eq!(state(), "pending");
+
+    project.ok(&["apply", "--yes", "../saved"]);
+    assert_eq!(project.output("b"), "two");
+    project.write("note.tf", "# third");
+    project.edit("one", "two");
+    project.apply();
+    assert_eq!(state(), "stale");
+}
+
+#[test]
 fn saved_plan_is_stale_if_an_object_has_vanished() {
     let project = Project::new(THING).with_provider();
     project.apply();

@@ -129,10 +129,7 @@ impl Stacks for Canned {
             resource("e", "take_back", &[], ""),
             resource("f", "unchanged", &[], ""),
         ];
-        let items = items
-            .into_iter()
-            .map(|item| v1::PreviewItem { item: Some(item) })
-            .collect();
+        let items = items.into_iter().map(v1::PreviewItem::from).collect();
         Ok(Response::new(stream_of(items)))
     }
 

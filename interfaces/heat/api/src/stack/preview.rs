@@ -140,7 +140,7 @@ async fn fetch_preview(
         match item.item {
             Some(Item::Resource(resource)) => resources.push(resource),
             Some(Item::Summary(found)) => summary = found,
-            Some(Item::Document(_) | Item::Progress(_)) | None => {}
+            Some(Item::Document(_)) | None => {}
         }
     }
     let types: BTreeSet<String> = resources.iter().map(|it| it.r#type.clone()).collect();

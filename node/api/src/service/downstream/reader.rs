@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_changes::configuration::RunRecord;
+use anneal_changes::configuration::{RunRecord, source};
 use anneal_changes::submission::{CurrentStack, Language};
 use anneal_plan_summary::history;
 use anneal_proto::v1::{self, preview_item::Item};
@@ -66,6 +66,9 @@ impl Api {
         } = preview;
         // A group gets a resource of its own only as long as its members are unknown.
         resources.retain(|it| it.action != "create" || !summary.unknown_groups.contains(&it.name));
+        let options = &job.stack.options;
+        reader.needs_checkout =
+            options.source.is_some() && source::find(&reader.name, options, true).is_err();
         reader.warnings = summary.warnings;
         reader.deferred = [summary.deferred, summary.unknown_groups].concat();
         let mut baseline = Vec::new();
@@ -165,7 +168,7 @@ impl Api {
             match item {
                 Item::Summary(summary) => preview.summary = summary,
                 Item::Resource(resource) => preview.resources.push(resource),
-                Item::Document(_) | Item::Progress(_) => {}
+                Item::Document(_) => {}
             }
         }
         Ok(preview)

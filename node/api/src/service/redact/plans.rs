@@ -65,7 +65,7 @@ impl Redactor {
                 Some(Item::Document(part)) if part.kind() == Kind::Messages => {
                     messages.extend_from_slice(&part.data);
                 }
-                Some(Item::Document(_) | Item::Progress(_)) | None => {}
+                Some(Item::Document(_)) | None => {}
             }
             !matches!(item.item, Some(Item::Document(_)))
         });
@@ -76,11 +76,11 @@ impl Redactor {
         self.json(&mut messages);
         for (kind, document) in [(Kind::Text, text), (Kind::Messages, messages)] {
             let parts = document.as_bytes().chunks(TEXT_PART_BYTES);
-            items.extend(parts.map(|data| v1::PreviewItem {
-                item: Some(Item::Document(v1::PlanDocument {
+            items.extend(parts.map(|data| {
+                v1::PreviewItem::from(Item::Document(v1::PlanDocument {
                     kind: kind.into(),
                     data: data.to_vec().into(),
-                })),
+                }))
             }));
         }
         items

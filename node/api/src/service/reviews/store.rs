@@ -7,6 +7,7 @@
 
 use std::io;
 
+use anneal_plan_summary::has_only_idled;
 use anneal_proto::v1::{self, ReviewState};
 use anneal_resource::credentials;
 use anneal_statemachine::{
@@ -14,6 +15,7 @@ use anneal_statemachine::{
     command::CommandKind,
     id::{RequestId, StackId},
     record::{Record, RecordAudit, RecordKey, RecordKind, RecordWrite},
+    view::StackView,
 };
 use anneal_store::files::{
     FileStore,
@@ -78,12 +80,18 @@ impl Entry {
         let mut stored = v1::StoredReview::decode(record.value.clone()).ok()?;
         let review = stored.review.take()?;
         let stack = state.stack_named(&review.namespace, &review.stack);
-        let base = stack.and_then(|id| Some((id.0, state.stack(id)?.row.revision.0)));
+        let has_base = match stack.and_then(|id| state.stack(id)) {
+            Some(StackView { id, row, .. }) => {
+                id.0 == stored.stack_id
+                    && has_only_idled(stored.base_revision, row.revision.0, row.idle_revisions)
+            }
+            None => (stored.stack_id, stored.base_revision) == (0, 0),
+        };
         // A changed secret is not checked here. If it feeds the plan's values, the plan that the
         // apply computes differs from the reviewed plan.
         let identity = credentials::last_identity_change(state, &review.namespace);
-        let has_moved = base.unwrap_or_default() != (stored.stack_id, stored.base_revision)
-            || identity.is_some_and(|change| change.version > stored.credentials_version);
+        let has_moved =
+            !has_base || identity.is_some_and(|change| change.version > stored.credentials_version);
         let mut entry = Self {
             review,
             stored,

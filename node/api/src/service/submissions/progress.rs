@@ -7,10 +7,7 @@
 use std::{future::ready, time::Duration};
 
 use anneal_changes::submission::SubmitError;
-use anneal_proto::{
-    progress::REPORT_INTERVAL,
-    v1::{self, preview_item::Item},
-};
+use anneal_proto::{progress::REPORT_INTERVAL, v1};
 use anneal_provider_core::activity::{Activity, Snapshot};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::{sync::watch, time::sleep};
@@ -43,8 +40,8 @@ where
     let preview = AbortOnDropHandle::new(tokio::spawn(preview));
     let progress = stream::unfold(reports, |mut reports| async move {
         reports.changed().await.ok()?;
-        let item = Some(Item::Progress(reports.borrow_and_update().clone()));
-        Some((Ok(v1::PreviewItem { item }), reports))
+        let item = reports.borrow_and_update().clone().into();
+        Some((Ok(item), reports))
     });
     let items = stream::once(preview).then(|joined| {
         let failed = |error| to_status(SubmitError::Internal(format!("cannot plan: {error}")));
@@ -127,7 +124,7 @@ mod tests {
     async fn error_after_progress_ends_the_stream() {
         let (mut items, fail) = slow_preview().await;
         let first = items.next().await.unwrap().unwrap();
-        assert!(matches!(first.item, Some(Item::Progress(_))));
+        assert_eq!(first, v1::PlanProgress::default().into());
         fail.send(Status::aborted("stale")).unwrap();
         assert_eq!(items.next().await.unwrap().unwrap_err().message(), "stale");
     }

@@ -49,6 +49,9 @@ fn saved_plan_holds_the_change_and_the_cluster_adds_the_rest_until_it_is_stale()
     let offline = Anneal::in_dir(&project.path(".")).run(&["tofu", "show", "-json", "../saved"]);
     assert_eq!((offline.code, &*offline.out), (1, ""), "{}", offline.err);
     assert!(offline.err.contains("ANNEAL_ENDPOINTS"), "{}", offline.err);
+    let saved = project.path("../saved").display().to_string();
+    let elsewhere = served("on").fails(&["tofu", "show", "-json", &saved]);
+    assert!(elsewhere.contains("that made the plan"), "{elsewhere}");
 
     project.ok(&["apply", "--yes", "../saved"]);
     let shown = show();
