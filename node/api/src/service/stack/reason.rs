@@ -229,8 +229,8 @@ fn missing_engine(state: &StateMachine, view: &StackView<'_>) -> Option<Message>
     (!has_engine).then(|| out_of_service(state, &view.row.name))
 }
 
-/// Returns the wait reason of the first unsettled resource or replaced instance. Used when the
-/// stack is stuck although nothing has failed or is held.
+/// Returns the wait reason of a failed deletion, or else of the first unsettled resource or replaced
+/// instance. Used when the stack is stuck although no declared resource has failed or is held.
 fn first_wait_reason(state: &StateMachine, stack: &StackView<'_>, now_ms: u64) -> Option<Message> {
     let wait_reason = |id| {
         let resource = state.resource(id)?;
@@ -242,19 +242,20 @@ fn first_wait_reason(state: &StateMachine, stack: &StackView<'_>, now_ms: u64) -
         let reason = wait_message(state, &resource, &wait, now_ms);
         Some(blocked(resource.name, &reason, is_deleting))
     };
-    state
-        .resources_after(stack.id, None)
+    let failed = (state.resources_with_failures(stack.id))
         .take(MAX_RESOURCES_SCANNED)
-        .find_map(wait_reason)
+        .filter(|id| matches!(state.explain(*id), Some(WaitReason::Failed { .. })));
+    let first = (state.resources_after(stack.id, None)).take(MAX_RESOURCES_SCANNED);
+    failed.chain(first).find_map(wait_reason)
 }
 
 /// Builds a message that names the resource blocking a stack and explains why it is waiting.
 fn blocked(resource: &Text, wait: &Message, is_deleting: bool) -> Message {
-    let (resource, cause, reason) = (
-        resource.clone(),
-        wait.code().into(),
-        wait.to_string().into(),
-    );
+    blocked_by(resource, wait.code(), &wait.to_string(), is_deleting)
+}
+
+fn blocked_by(resource: &Text, cause: &str, reason: &str, is_deleting: bool) -> Message {
+    let (resource, cause, reason) = (resource.clone(), cause.into(), reason.into());
     if is_deleting {
         Message::DeletionBlocked {
             resource,
@@ -294,18 +295,21 @@ impl Api {
             let error = redacted(&failed.resource, &error);
             stack.reason_details[at] = coded(&failed.message(Some(&error)));
         }
-        if let Some(at) = position(stack, codes::DELETION_BLOCKED)
-            && let Some(resource) = stack.reason_details[at].argument("resource")
-            && let Some(error) = self.resource_error(id, resource)
+        // A resource that an update removes has the code `resource_blocked`.
+        let is_deletion = |it: &&mut v1::CodedMessage| match &*it.code {
+            codes::DELETION_BLOCKED => true,
+            codes::REPLACED_INSTANCE_BLOCKED => false,
+            _ => it.argument("cause") == Some(codes::FAILED),
+        };
+        if let Some(details) = stack.reason_details.iter_mut().find(is_deletion)
+            && let Some(resource) = details.argument("resource").map(Text::from)
+            && let Some(error) = self.resource_error(id, &resource)
         {
-            let (details, resource) = (&stack.reason_details[at], Text::from(resource));
             let [cause, reason] =
                 ["cause", "reason"].map(|name| details.argument(name).unwrap_or_default());
-            stack.reason_details[at] = coded(&Message::DeletionBlocked {
-                cause: cause.into(),
-                reason: format!("{reason}: {}", redacted(&resource, &error)).into(),
-                resource,
-            });
+            let reason = format!("{reason}: {}", redacted(&resource, &error));
+            let is_deleting = details.code == codes::DELETION_BLOCKED;
+            *details = coded(&blocked_by(&resource, cause, &reason, is_deleting));
         }
         if let Some(at) = position(stack, codes::APPROVALS_PENDING)
             && let Some((resource, hold)) = self.replica.read(|state| first_hold(state, id))

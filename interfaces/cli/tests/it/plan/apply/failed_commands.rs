@@ -44,6 +44,26 @@ fn corrected_apply_replaces_the_leftover() {
 }
 
 #[test]
+fn failed_deletion_is_the_stacks_reason_and_quotes_its_error() {
+    let template = "
+resources:
+  a: { type: OS::Heat::None }
+  b:
+    type: Anneal::Command
+    depends_on: a
+    properties: { create: 'true', delete: 'echo still in use >&2; exit 1' }";
+    let project = Project::deployed(template);
+    project.write_template("shop.yaml", "resources: {}");
+    for command in ["apply shop.yaml --yes", "destroy shop.yaml --yes"] {
+        project.run(command, 3);
+        let stack = project.json("stack show shop");
+        let reason = stack["reason"].as_str().unwrap();
+        assert!(reason.starts_with('b'), "{reason}");
+        assert_contains(reason, &["still in use"]);
+    }
+}
+
+#[test]
 fn leftover_outlives_every_request_without_a_plan() {
     let project = failed_project(SITE);
     project.write_template("shop.yaml", &SITE.replace("tuoch", "touch"));
