@@ -114,7 +114,8 @@ fn properties(
         ));
         for key in ["keys", "list_of_keys"] {
             if let Some(nested) = property["nested"][key].as_array() {
-                properties(rows, nested, margin + 2, show_update_policy);
+                // Only the top-level property decides whether a change replaces the object.
+                properties(rows, nested, margin + 2, false);
             }
         }
     }

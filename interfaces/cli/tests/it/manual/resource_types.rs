@@ -33,11 +33,11 @@ fn property_rows(properties: &Value, prefix: &str) -> Vec<[String; 4]> {
             ),
             (property["secret"] == true, "secret".to_owned()),
             (
-                property["update"] == "replace",
+                prefix.is_empty() && property["update"] == "replace",
                 "forces replacement".to_owned(),
             ),
             (
-                property["update"] == "depends",
+                prefix.is_empty() && property["update"] == "depends",
                 "may force replacement".to_owned(),
             ),
             (!property["refused"].is_null(), "not supported".to_owned()),
