@@ -95,6 +95,7 @@ struct Reader {
     unrelated: Option<RecordedPlan>,
     deferred: Vec<String>,
     warnings: Vec<Problem>,
+    needs_checkout: bool,
 }
 
 impl From<v1::Reader> for Reader {
@@ -109,6 +110,7 @@ impl From<v1::Reader> for Reader {
             unrelated: reader.unrelated.map(Into::into),
             deferred: reader.deferred,
             warnings: reader.warnings.into_iter().map(Into::into).collect(),
+            needs_checkout: reader.needs_checkout,
         }
     }
 }

@@ -232,6 +232,12 @@ fn total(summary: &v1::PreviewSummary) -> String {
 /// Formats the commands that bring the planned readers up to date, in the order of the readers.
 fn commands(stack: &StackName, summary: &v1::PreviewSummary) -> String {
     let command = |reader: &v1::Reader| {
+        if reader.needs_checkout {
+            return format!(
+                "  anneal apply  # in a checkout of {}\n",
+                name(stack, reader)
+            );
+        }
         let mut arguments = reader.name.clone();
         if reader.namespace != "default" || stack.namespace != "default" {
             arguments += &format!(" --namespace {}", reader.namespace);

@@ -148,6 +148,16 @@ impl SourceStack {
         }))
     }
 
+    /// Returns a copy of this stack, of which only the outputs `names` have been read.
+    #[must_use]
+    pub fn with_uses(&self, names: &BTreeSet<String>) -> Self {
+        let (namespace, name) = (self.namespace.clone(), self.name.clone());
+        Self {
+            used: RefCell::new(names.clone()),
+            ..Self::new(namespace, name, self.id, self.outputs.clone())
+        }
+    }
+
     /// Returns whether the output `name` has been read, individually or as part of the whole map.
     /// [`Self::changes`] ignores outputs that were not read.
     pub fn is_used(&self, name: &str) -> bool {
@@ -166,6 +176,9 @@ impl SourceStack {
             matches!(pair.1, Some(SourceOutput::Known(it)) if !it.unknown.is_empty())
                 || comparable(pair.0)
                     .zip(comparable(pair.1))
+                    .is_some_and(|(old, new)| old != new)
+                || is_sensitive(pair.0)
+                    .zip(is_sensitive(pair.1))
                     .is_some_and(|(old, new)| old != new)
         };
         let used = self.used.borrow();
@@ -253,6 +266,14 @@ fn comparable(output: Option<&SourceOutput>) -> Option<(&Json, &Json)> {
     }
 }
 
+fn is_sensitive(output: Option<&SourceOutput>) -> Option<bool> {
+    match output? {
+        SourceOutput::Known(it) => Some(it.is_sensitive),
+        SourceOutput::Withheld => Some(true),
+        SourceOutput::Unavailable(_) => None,
+    }
+}
+
 /// Wraps `value` as a stack parameter that Anneal sets internally. The parameter is marked as
 /// hidden, and as not given by the user.
 pub fn hidden(value: Json) -> ParameterValue {
@@ -325,6 +346,19 @@ mod tests {
         assert_eq!(changes(&[("zone", "a"), ("new", "y")]), None);
         assert_eq!(changes(&[("zone", "unavailable")]), None);
         assert_eq!(changes(&[("size", "1")]).unwrap(), ["size", "zone"]);
+    }
+
+    #[test]
+    fn output_that_becomes_sensitive_has_changed() {
+        let source = source(&[("zone", "a")]);
+        source.use_output("zone").unwrap();
+        let mut marked = outputs(&[("zone", "a")]);
+        if let Some(SourceOutput::Known(zone)) = marked.get_mut("zone") {
+            zone.is_sensitive = true;
+        }
+        for now in [marked, outputs(&[("zone", "withheld")])] {
+            assert_eq!(recorded(&source).0.changes(&now).unwrap(), ["zone"]);
+        }
     }
 
     #[test]

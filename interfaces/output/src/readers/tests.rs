@@ -201,3 +201,12 @@ fn out_of_date_stack_points_to_its_review_or_its_stored_source() {
         );
     }
 }
+
+#[test]
+fn reader_that_needs_a_checkout_gets_no_command_that_would_be_refused() {
+    let mut imported = reader("web", "changed");
+    imported.needs_checkout = true;
+    let text = render(&network(), &summary(vec![billing(), imported], true));
+    let commands = "--stored --stack billing\n  anneal apply  # in a checkout of web\n";
+    assert!(text.ends_with(commands), "{text}");
+}

@@ -201,10 +201,10 @@ impl Api {
                 output.error = redacted.map_or(output.error, |redacted| redacted.error);
             }
             let name = output.name.clone();
-            match (output.sensitive, reads_secrets) {
-                (true, false) => (name, SourceOutput::Withheld),
-                (is_sensitive, _) => (name, source_output(output, is_sensitive)),
+            if output.sensitive && !reads_secrets {
+                return (name, SourceOutput::Withheld);
             }
+            (name, source_output(output))
         });
         permitted.collect()
     }
@@ -238,7 +238,7 @@ impl Api {
                 let used = declared.iter().filter(|it| source.is_used(&it.name));
                 let renderer = self.output_renderer(current.id, Disclosure::Full);
                 let outputs = renderer.outputs(used).into_iter();
-                let outputs = outputs.map(|it| (it.name.clone(), source_output(it, false)));
+                let outputs = outputs.map(|it| (it.name.clone(), source_output(it)));
                 ("changed", source.changes(&outputs.collect())?)
             }
         };
@@ -293,7 +293,7 @@ pub(super) fn merge_changes(
     merged
 }
 
-fn source_output(output: v1::Output, is_sensitive: bool) -> SourceOutput {
+fn source_output(output: v1::Output) -> SourceOutput {
     if !output.error.is_empty() {
         return SourceOutput::Unavailable(output.error);
     }
@@ -301,7 +301,7 @@ fn source_output(output: v1::Output, is_sensitive: bool) -> SourceOutput {
         Ok(value) => SourceOutput::Known(OutputValue {
             value,
             ty: serde_json::from_str(&output.type_json).unwrap_or_default(),
-            is_sensitive,
+            is_sensitive: output.sensitive,
             unknown: Vec::new(),
         }),
         Err(error) => SourceOutput::Unavailable(error.to_string()),

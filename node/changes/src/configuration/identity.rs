@@ -29,7 +29,7 @@ pub(super) fn keep_link(given: &[Text], stored: &[Text]) -> Box<[Text]> {
 
 /// Returns whether the client must read Terraform's state before each plan. Unless the stack
 /// publishes, only the client can see that Terraform has changed the backend.
-pub(super) fn needs_backend_check(options: &StackOptions) -> bool {
+fn needs_backend_check(options: &StackOptions) -> bool {
     let imported = LinkTag::Imported.find(&options.tags);
     !options.publishes_state && imported.is_some_and(|version| !version.ends_with(link::FROM_FILE))
 }

@@ -9,14 +9,14 @@ use std::{collections::BTreeSet, io, sync::Arc};
 
 use anneal_definition::source_stack::BACKEND;
 use anneal_policy::Policy;
-use anneal_proto::link::LinkTag;
+use anneal_proto::link::{self, LinkTag};
 use anneal_proto::v1::{self, text_part::Kind};
 use anneal_statemachine::{command::StackOptions, level::Feature};
 use anneal_store::files::{Bundle, FileId, FileStore};
 use anneal_store::replica::Replica;
 use bytes::Bytes;
 
-use super::{ConfigurationChange, ConfigurationPlan, StorableSource, identity, run};
+use super::{ConfigurationChange, ConfigurationPlan, StorableSource, run};
 use crate::submission::{
     CurrentStack, ReceivedSubmission, StackReader as _, SubmitError, Unavailable,
     bundle::{self, Parts},
@@ -280,13 +280,19 @@ pub fn find(
              store the source, list each in .terraformignore, as `PATH` to leave it out or as \
              `!PATH` to store it, and apply again"
         }
-        Some(_) if is_applicable && identity::needs_backend_check(options) => {
-            "each plan needs the client's check that Terraform has not changed the stack's \
-             backend. Plan in its directory, or run `anneal apply --publish-state` there once"
+        Some(_) if is_applicable && shares_objects_with_terraform(options) => {
+            "it was imported, so each plan needs the client's check that Terraform has not changed \
+             the backend since. Plan in its directory, or run `anneal apply --publish-state` there once"
         }
         Some(id) => return Ok(id),
     };
     Err(unusable(name, reason))
+}
+
+/// Returns whether Terraform's state lists the stack's objects, and only a client can see whether
+/// Terraform has gone on managing them.
+fn shares_objects_with_terraform(options: &StackOptions) -> bool {
+    !options.publishes_state && link::imported_backend_state(&options.tags).is_some()
 }
 
 fn unusable(name: &str, reason: &str) -> SubmitError {

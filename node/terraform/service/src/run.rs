@@ -253,7 +253,7 @@ impl Run<'_> {
             data_sources::store_addresses(&mut compiled.parameters, stored, &plan, is_listed);
             Destination::set(&mut compiled.parameters, publishing.after.as_ref());
         }
-        record.run.sources = sources.digest(&record.seed());
+        record.run.sources = sources.digest(&record.seed(), expected.map(|it| &*it.run.sources));
         record.run.files = host.digests();
         let reads = (!has_warnings).then_some(&record.run.data_sources);
         let compiled = (&plan, &checked, changes.as_ref());

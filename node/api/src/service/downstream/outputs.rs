@@ -79,7 +79,9 @@ impl Planned {
             .filter(|name| record.is_used(name))
             .filter_map(|name| {
                 let output = match (self.outputs.get(name), current.get(name)) {
-                    (planned, current) if planned == current => SourceOutput::Withheld,
+                    (planned, current) if planned == current => {
+                        SourceOutput::Unavailable(String::new())
+                    }
                     (planned, _) => planned?.clone(),
                 };
                 Some((name.clone(), output))

@@ -220,5 +220,6 @@ mod tests {
         assert!(is_usable("tf-imported=a:1", false, false));
         assert!(is_usable("tf-imported=a:1", true, true));
         assert!(is_usable("tf-imported=a:1:file", false, true));
+        assert!(is_usable("tf-imported=none", false, true));
     }
 }

@@ -13,8 +13,8 @@ use anneal_definition::source_stack::{
 };
 use anneal_definition::{ParameterValues, push_pointer};
 use anneal_proto::v1;
-use anneal_tf_modules::Config;
 use anneal_tf_modules::backend::{Backend, LOCAL_PREFIX, normalized, url_location};
+use anneal_tf_modules::{Config, Module};
 use anneal_tf_plan::{ReadRequest, Response};
 use anneal_tf_syntax::{Diagnostic, Diagnostics};
 use anneal_tf_value::{Marks, Step, Value, convert, json};
@@ -42,6 +42,8 @@ pub(crate) struct SourceStacks<'a> {
     /// The states read from backends, keyed by a digest of their settings. Never stored, because
     /// nothing tracks their changes.
     states: RefCell<BTreeMap<String, SourceStack>>,
+    /// The outputs that can affect the plan, by the keys of `read` and `states`.
+    needed: RefCell<BTreeMap<String, Usage>>,
     /// Why a declared output is missing, by the id of its stack and its name.
     missing: RefCell<BTreeMap<(u64, String), String>>,
     warnings: RefCell<Diagnostics>,
@@ -61,6 +63,7 @@ impl<'a> SourceStacks<'a> {
             root,
             read: RefCell::default(),
             states: RefCell::default(),
+            needed: RefCell::default(),
             missing: RefCell::default(),
             warnings: RefCell::default(),
         }
@@ -103,6 +106,7 @@ impl<'a> SourceStacks<'a> {
                  Complete the backend's `config`, or {NAME_THE_STACK}."
             )
         })?;
+        self.mark_needed(&reference, request);
         let mut read = self.read.borrow_mut();
         let source = match read.entry(reference) {
             Entry::Occupied(entry) => entry.into_mut(),
@@ -130,9 +134,10 @@ impl<'a> SourceStacks<'a> {
     ) -> Result<Value, String> {
         // Servers that differ only in their endpoint have the same identity.
         let settings = json::encode(&backend.settings.unmark_deep().0).unwrap_or_default();
-        let key = blake3::hash(format!("{reference} {settings}").as_bytes());
+        let key = blake3::hash(format!("{reference} {settings}").as_bytes()).to_string();
+        self.mark_needed(&key, request);
         let mut states = self.states.borrow_mut();
-        let source = match states.entry(key.to_string()) {
+        let source = match states.entry(key) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
                 let source = backends::read(self.request, backend, Path::new(plan_root));
@@ -245,11 +250,21 @@ impl<'a> SourceStacks<'a> {
     }
 
     pub(super) fn usage(&self, request: &ReadRequest) -> Usage {
+        self.analyze(request, Usage::of)
+    }
+
+    fn analyze(&self, request: &ReadRequest, analysis: fn(&Module, &str) -> Usage) -> Usage {
         let block = request.address.config_resource();
         let mut modules = self.config.modules();
         let module = modules.find(|node| node.path == block.module);
-        let usage = module.map(|node| Usage::of(&node.module, &block.resource.name));
+        let usage = module.map(|node| analysis(&node.module, &block.resource.name));
         usage.unwrap_or_default()
+    }
+
+    fn mark_needed(&self, key: &str, request: &ReadRequest) {
+        let usage = self.analyze(request, Usage::through_locals);
+        let mut needed = self.needed.borrow_mut();
+        needed.entry(key.to_owned()).or_default().merge(usage);
     }
 
     fn mark_used(&self, source: &SourceStack, request: &ReadRequest) -> Result<(), String> {
@@ -324,17 +339,28 @@ impl<'a> SourceStacks<'a> {
         records
     }
 
-    /// Returns a keyed digest of the outputs that the plan read from stacks and backends. The apply
-    /// compares this digest to detect outputs that have changed since the preview.
-    pub(crate) fn digest(&self, key: &[u8; 32]) -> Vec<u8> {
-        let mut records = self.records();
-        for (key, state) in self.states.borrow().iter() {
-            state.store(key, &mut records);
+    /// Returns a keyed digest of the outputs of stacks and backends that can affect the plan. The
+    /// apply compares this digest to detect outputs that have changed since the preview.
+    ///
+    /// Returns `reviewed` if that is the digest of all used outputs, as in the plans of release 0.3.0.
+    pub(crate) fn digest(&self, key: &[u8; 32], reviewed: Option<&[u8]>) -> Vec<u8> {
+        let digest = |needed: &BTreeMap<String, Usage>| {
+            let mut records = ParameterValues::new();
+            for (name, source) in self.read.borrow().iter().chain(&*self.states.borrow()) {
+                match needed.get(name).filter(|usage| !usage.is_whole) {
+                    Some(usage) => source.with_uses(&usage.names).store(name, &mut records),
+                    None => source.store(name, &mut records),
+                }
+            }
+            let records = records.into_iter();
+            let records: serde_json::Value = records.map(|(name, it)| (name, it.value)).collect();
+            let digest = blake3::keyed_hash(key, records.to_string().as_bytes());
+            digest.as_bytes().to_vec()
+        };
+        match reviewed.filter(|reviewed| *reviewed == digest(&BTreeMap::new())) {
+            Some(reviewed) => reviewed.to_vec(),
+            None => digest(&self.needed.borrow()),
         }
-        let records = records.into_iter();
-        let records: serde_json::Value = records.map(|(name, it)| (name, it.value)).collect();
-        let digest = blake3::keyed_hash(key, records.to_string().as_bytes());
-        digest.as_bytes().to_vec()
     }
 
     /// Saves this stack's backend identity, and the outputs read from other stacks, in the new

@@ -157,6 +157,47 @@ fn saved_plan_is_stale_once_an_output_has_changed() {
 }
 
 #[test]
+fn saved_plan_depends_only_on_the_outputs_that_it_reads_through_a_local() {
+    let alias = "locals { net = data.terraform_remote_state.net.outputs }";
+    for (value, edit, is_stale) in [
+        ("local.net.cidr", ("value = 1", "value = 2"), false),
+        ("local.net.cidr", ("10.0.", "10.1."), true),
+        ("length(local.net)", ("value = 1", "value = 2"), true),
+    ] {
+        let project = reader(BY_NAME, alias);
+        project.write("use.tf", &format!("output \"v\" {{ value = {value} }}"));
+        project.ok(&["plan", "--out", "../saved"]);
+        apply_sibling(&project, "net", &NET.replace(edit.0, edit.1), &[]);
+        let applied = project.anneal().run(&["apply", "--yes", "../saved"]);
+        let is_refused = applied.err.contains("an output of another stack");
+        assert_eq!(
+            (applied.code != 0, is_refused),
+            (is_stale, is_stale),
+            "{applied:#?}"
+        );
+    }
+}
+
+#[test]
+fn output_that_becomes_sensitive_reaches_its_reader() {
+    let project = reader(BY_NAME, SERVER);
+    project.apply();
+    let marked = NET.replace(
+        "{ value = terraform",
+        "{\nsensitive = true\nvalue = terraform",
+    );
+    let marked = marked.replace("vpc.output }", "vpc.output\n}");
+    project.write("../net/main.tf", &marked);
+    let preview = project.anneal().run(&["plan", "../net", "--downstream"]);
+    assert_contains(&preview.out, "app: COULD NOT BE PLANNED");
+    apply_sibling(&project, "net", &marked, &[]);
+    assert_eq!(
+        show(&project, "app")["out_of_date"],
+        net_was("changed", &["cidr"])
+    );
+}
+
+#[test]
 fn reader_reports_a_deleted_or_recreated_source_and_can_be_destroyed() {
     let project = reader(BY_BACKEND, SERVER);
     project.apply();
