@@ -363,6 +363,21 @@ fn create_that_cannot_be_probed_is_not_chunked() {
 }
 
 #[test]
+fn terraform_data_that_may_run_provisioners_is_not_chunked() {
+    const DATA: &str = "terraform_data";
+    for (host, expected) in [(None, 3), (Some("host-1".into()), 1)] {
+        let mut fixture = Fixture::new();
+        let mut schema = fixture.registry.schema(CALL).unwrap().clone();
+        schema.name = DATA.into();
+        fixture.selector.declare(&schema);
+        fixture.engine_with(1, 2, &[DATA, anneal_statemachine::row::HOSTED]);
+        fixture.policy.placement.host = host;
+        fixture.stack("chain", 3, DATA, true, None);
+        assert_eq!(fixture.decide().len(), expected);
+    }
+}
+
+#[test]
 fn engine_gets_no_work_of_unsupported_type() {
     let mut fixture = Fixture::new();
     fixture.engine(1, 64);

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use anneal_provider_core::is_hosted;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::row::Action;
 use anneal_statemachine::view::{Chunk, Work, WorkView};
@@ -30,6 +31,9 @@ impl Selector {
         if first.action == Action::Update {
             return self.update_followers(ctx, first, candidate, limit);
         }
+        if may_run_provisioners(first) {
+            return followers;
+        }
         let parallelism = ctx.machine.stack(first.stack);
         if parallelism.is_some_and(|stack| stack.row.options.parallelism.is_some()) {
             return followers;
@@ -48,8 +52,8 @@ impl Selector {
                 }
                 let taken = chunk_has(&chunk, next.work) || self.pending.contains(&next.work);
                 // Calls to a plugin are assigned one by one, to their provider's engine.
-                let is_plugin = self.is_plugin(&next.type_name);
-                if taken || is_plugin || !candidate.fits(&next) || !(inline || may_call) {
+                let is_single = self.is_plugin(&next.type_name) || may_run_provisioners(&next);
+                if taken || is_single || !candidate.fits(&next) || !(inline || may_call) {
                     continue;
                 }
                 let taken = taken_of.entry(next.type_name.clone()).or_insert(0_usize);
@@ -67,6 +71,12 @@ impl Selector {
         }
         followers
     }
+}
+
+/// After the loss of a host, nobody can tell which provisioners of a chunk had started. Every
+/// resource of a configuration with a provisioner is bound to a host.
+fn may_run_provisioners(work: &WorkView) -> bool {
+    work.host.is_some() && is_hosted(&work.type_name)
 }
 
 fn add_to_chunk(chunk: &mut Chunk, work: Work) {
