@@ -134,6 +134,9 @@ fn stack_needs_an_explicit_choice_to_use_the_credentials_of_the_cluster() {
     let unchecked = "not checked: no credentials";
     assert!(project.ok(&["stack", "show", ROOT]).out.contains(unchecked));
     assert!(project.fails(&["stack", "check", ROOT]).contains(unchecked));
+    project.ok(&["cluster", "pause"]);
+    let resumed = project.ok(&["cluster", "resume"]);
+    assert!(resumed.err.contains("was not refreshed"), "{resumed:#?}");
     assert!(!project.path("../calls-member").exists());
 
     let heal = job.run(&["apply", "--yes", "--drift=heal"]);

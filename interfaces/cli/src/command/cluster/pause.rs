@@ -21,6 +21,8 @@ use crate::output::{Out, note, text};
 /// Maximum number of stacks that are refreshed concurrently.
 const CONCURRENT_REFRESHES: usize = 8;
 
+const NOT_CHECKED: &str = "the stack was not refreshed";
+
 /// Arguments of `anneal cluster pause`.
 #[derive(Debug, Args)]
 #[command(
@@ -207,14 +209,30 @@ async fn pending_actions(client: &Client, restored: bool) -> Outcome<Vec<Pending
     Ok(due.into_iter().flatten().collect())
 }
 
+/// Checks a stack for drift. Warns and returns `None` if only the stack's runs have credentials.
+async fn check(client: &Client, name: &StackName) -> Outcome<Option<v1::CheckReply>> {
+    match client.check(&RequestId::fresh(), name).await {
+        Ok(checked) => Ok(Some(checked)),
+        Err(error) if (error.refusal()).is_some_and(|it| it.reason == "no_credentials") => {
+            note(&format!(
+                "warning: stack {name} was not refreshed, because its runs pass their own \
+                 credentials. To refresh it, run `anneal plan` in its directory"
+            ));
+            Ok(None)
+        }
+        Err(error) => Err(failure(error)),
+    }
+}
+
 async fn pending_actions_in_stack(
     client: &Client,
     stack: v1::Stack,
     restored: bool,
 ) -> Outcome<Vec<PendingAction>> {
     let name = StackName::within(&stack.namespace, &stack.name);
-    let checked = client.check(&RequestId::fresh(), &name).await;
-    let checked = checked.map_err(failure)?;
+    let checked = check(client, &name).await?;
+    let is_unsearched = restored && checked.is_none();
+    let checked = checked.unwrap_or_default();
     let mut due = Vec::new();
     let risks = checked.may_duplicate.into_iter();
     let mut risks: BTreeMap<String, String> = risks.map(|it| (it.resource, it.message)).collect();
@@ -224,7 +242,8 @@ async fn pending_actions_in_stack(
         risks.extend(unsearched.map(|resource| (resource, reason.to_owned())));
     }
     let mut add = |resource: String, action, because: String, loses_data| {
-        let risk = risks.get(&resource);
+        let unsearched = (is_unsearched && action == "create").then_some(NOT_CHECKED);
+        let risk = risks.get(&resource).map(String::as_str).or(unsearched);
         let because = match risk {
             // `because` is shown in a table cell, whose end may be cut off. Put the warning first.
             Some(reason) => format!("may duplicate an object: {reason}; {because}"),
