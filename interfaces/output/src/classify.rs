@@ -67,6 +67,11 @@ pub fn is_takeover(event: &v1::Event) -> bool {
     event.code == "call_taken_over"
 }
 
+/// Whether a probe after an interrupted call has found the object as intended.
+pub fn is_recovery(event: &v1::Event) -> bool {
+    event.code == "refreshed_matching"
+}
+
 /// Whether the provider added a remark to a successful create or update.
 pub fn has_remark(event: &v1::Event) -> bool {
     match event.code.as_str() {

@@ -11,7 +11,7 @@ use anneal_client::v1;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::time::timeout;
 
-use super::classify::{has_remark, is_import, is_takeover};
+use super::classify::{has_remark, is_import, is_recovery, is_takeover};
 use super::running::RunningActions;
 use super::{is_interactive, note, text};
 use crate::address::with_addresses;
@@ -419,7 +419,7 @@ struct EventLines {
 impl EventLines {
     fn line(&mut self, event: &v1::Event) -> Option<String> {
         match event.kind.as_str() {
-            _ if is_takeover(event) => return Some(self.columns.line(event)),
+            _ if is_takeover(event) || is_recovery(event) => return Some(self.columns.line(event)),
             // The command's result says how the change ended, and a refresh is only a step towards
             // the next event of its resource.
             "converged" | "stuck" | "deleted" | "looked" => return None,

@@ -24,16 +24,19 @@ enum ResourceEffect {
     Replacing,
     Replaced,
     Reused,
+    /// An interrupted create or update turned out to have succeeded.
+    Recovered,
     Deleted,
 }
 
 impl ResourceEffect {
-    const ALL: [Self; 6] = [
+    const ALL: [Self; 7] = [
         Self::Imported,
         Self::Created,
         Self::Updated,
         Self::Replaced,
         Self::Reused,
+        Self::Recovered,
         Self::Deleted,
     ];
 
@@ -45,6 +48,8 @@ impl ResourceEffect {
             "replacing" => Self::Replacing,
             "taken_back" => Self::Reused,
             "instance_deleted" => Self::Deleted,
+            _ if classify::is_recovery(event) => Self::Recovered,
+            _ if event.code == "refreshed_gone" => Self::Deleted,
             _ => return None,
         })
     }
@@ -52,10 +57,12 @@ impl ResourceEffect {
     fn then(self, next: Self) -> Self {
         match (self, next) {
             (Self::Created | Self::Replaced, Self::Deleted | Self::Replacing)
-            | (Self::Deleted | Self::Replacing | Self::Replaced, Self::Created | Self::Updated) => {
-                Self::Replaced
-            }
+            | (
+                Self::Deleted | Self::Replacing | Self::Replaced,
+                Self::Created | Self::Updated | Self::Recovered,
+            ) => Self::Replaced,
             (Self::Created, Self::Updated) => Self::Created,
+            (earlier, Self::Recovered) => earlier,
             // The cluster emits an update event after every import, even if the object did not
             // change. Report the pair as an import.
             (Self::Imported, Self::Updated) => Self::Imported,
@@ -74,6 +81,7 @@ impl ResourceEffect {
             Self::Updated => "updated",
             Self::Replacing | Self::Replaced => "replaced",
             Self::Reused => "reused",
+            Self::Recovered => "finished despite an interruption",
             Self::Deleted => "deleted",
         }
     }
@@ -214,6 +222,27 @@ mod tests {
             });
         }
         assert_eq!(summary.line(), "1 imported: vpc");
+    }
+
+    #[test]
+    fn interrupted_actions_that_took_effect_are_counted() {
+        let mut summary = ChangeSummary::default();
+        for (resource, kind, code) in [
+            ("a", "looked", "refreshed_matching"),
+            ("b", "gone", "refreshed_gone"),
+            ("c", "looked", "refreshed_matching"),
+            ("c", "instance_deleted", ""),
+            ("d", "looked", "refreshed_absent"),
+        ] {
+            summary.record(&v1::Event {
+                resource: resource.into(),
+                kind: kind.into(),
+                code: code.into(),
+                ..Default::default()
+            });
+        }
+        let expected = "1 finished despite an interruption: a; 2 deleted: b, c";
+        assert_eq!(summary.line(), expected);
     }
 
     #[test]

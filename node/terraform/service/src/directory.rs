@@ -385,7 +385,10 @@ fn check_relative(path: &str) -> Result<(), SubmitError> {
 
 #[expect(clippy::needless_pass_by_value, reason = "passed to `map_err`")]
 fn disk_error(error: io::Error) -> SubmitError {
-    let message = format!("cannot write the working directory: {error}");
+    let mut message = format!("cannot write the working directory: {error}");
+    if error.kind() == io::ErrorKind::StorageFull {
+        message += ". Free space there, or move the host's stacks with `anneal cluster drain`";
+    }
     if error.kind() != io::ErrorKind::HostUnreachable {
         return SubmitError::Internal(message);
     }

@@ -199,9 +199,15 @@ impl ConfigurationPlanner for Configurations {
             sandbox,
             ..request.clone()
         };
-        on_large_stack(request.limits, request.policy.is_set(), || {
+        let planned = on_large_stack(request.limits, request.policy.is_set(), || {
             self.run(request, false)
-        })?
+        })?;
+        planned.map_err(|error| match error {
+            SubmitError::Internal(message) if !self.settings.allows_local_directory => {
+                SubmitError::Internal(format!("on host {}: {message}", request.host))
+            }
+            other => other,
+        })
     }
 
     fn share_credentials(

@@ -131,7 +131,13 @@ impl ReturnedFiles {
             Err(error @ Error::Unavailable(_)) => Err(failure(error)),
             // A cluster of an earlier release has never returned files.
             Err(error) => {
-                output::warn(&format!("the generated files stay on the cluster: {error}"));
+                let reason = Some(error.to_string()).filter(|reason| !reason.is_empty());
+                let reason = reason
+                    .as_deref()
+                    .unwrap_or("its release cannot return them");
+                output::warn(&format!(
+                    "the generated files stay on the cluster: {reason}"
+                ));
                 Ok(None)
             }
         }
