@@ -5,6 +5,7 @@ mod accept;
 mod actions;
 mod body;
 mod duplicates;
+mod edited_delete;
 mod exchange;
 mod fields;
 mod matching;
@@ -39,7 +40,7 @@ use anneal_provider_core::identity::{
 };
 use anneal_provider_core::ignore::{AcceptRequest, Accepted};
 use anneal_provider_core::path::PropertyPath;
-use anneal_provider_core::provider::Provider;
+use anneal_provider_core::provider::{DeleteEditor, Provider};
 use anneal_provider_core::read_values::{given, to_private};
 use anneal_provider_core::request::{
     ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest,
@@ -503,6 +504,10 @@ impl Provider for HttpProvider {
 
     fn object_address(&self, _type_name: &str, properties: &Values) -> Option<String> {
         ownership::put_address(properties)
+    }
+
+    fn delete_editor(&self) -> Option<&dyn DeleteEditor> {
+        Some(self)
     }
 
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {

@@ -133,8 +133,8 @@ impl ProtectedResources {
                     "cannot check {file} for protected resources: {reason}"
                 ))
             })?;
-        self.mentions_commands |=
-            String::from_utf8_lossy(&document.data).contains("Anneal::Command");
+        let text = String::from_utf8_lossy(&document.data);
+        self.mentions_commands |= text.contains("Anneal::Command") || text.contains("Anneal::Http");
         for (name, resource) in template["resources"].as_object().into_iter().flatten() {
             let name = format!("{prefix}{name}");
             let nested = path.with_file_name(resource["type"].as_str().unwrap_or_default());

@@ -213,8 +213,13 @@ impl CommandProvider {
         if spec.delete.is_none() {
             return failure;
         }
-        let message = format!("{}\nNothing was deleted: {reason}", failure.message);
-        Failure::nothing_done(failure.class, message)
+        // A `delete` command shows that `create` makes an object, which a retry could duplicate.
+        let message = format!(
+            "{}\nNothing was deleted: {reason}. Remove anything that `create` left behind before \
+             you try again",
+            failure.message
+        );
+        Failure::nothing_done(failure.class, message).without_retry()
     }
 
     pub(super) async fn update(

@@ -37,10 +37,16 @@ impl DeleteEditor for CommandProvider {
 
 impl CommandSpec {
     fn edited(mut self, is_tainted: bool, declared: &Self) -> Option<Self> {
-        // Without `delete`, an object is claimed without proof, so it must not gain such a command.
-        let (applied, command) = (self.delete.as_ref()?, declared.delete.clone()?);
+        let command = declared.delete.clone()?;
         let has_same_inputs = self.environment == declared.environment
             && self.working_directory == declared.working_directory;
+        let Some(applied) = &self.delete else {
+            // Without `delete`, a leftover is claimed without proof, so it must not gain a command.
+            let gains = !is_tainted && has_same_inputs && self.create == declared.create;
+            self.delete_edit = Some(DeleteEdit::Replaces(command.clone()));
+            self.delete = Some(command);
+            return gains.then_some(self);
+        };
         let create = Some(digest(&to_private(&declared.create)));
         if *applied == command {
             self.shares_delete_with = create;
@@ -112,8 +118,13 @@ mod tests {
     }
 
     #[test]
-    fn object_without_a_delete_command_gains_none() {
-        let applied = spec(&json!({"delete": null}));
-        assert!(applied.edited(true, &spec(&json!({}))).is_none());
+    fn only_a_complete_object_with_the_same_declaration_gains_a_delete_command() {
+        let gained = |is_tainted, edits| {
+            let applied = spec(&json!({"delete": null}));
+            applied.edited(is_tainted, &spec(&edits))?.delete
+        };
+        assert_eq!(gained(false, json!({})).unwrap(), ["typo"]);
+        assert_eq!(gained(true, json!({})), None);
+        assert_eq!(gained(false, json!({"create": ["other"]})), None);
     }
 }

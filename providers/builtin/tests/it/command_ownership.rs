@@ -115,8 +115,8 @@ async fn failed_create_without_usable_read_reports_no_leftover() {
         unclear.message.contains("`read` ended with exit code 2"),
         "{unclear}"
     );
+    assert!(blind.is_final() && unclear.is_final());
     for failure in [blind, yes, unclear] {
-        assert!(!failure.is_final(), "{failure}");
         assert!(failure.message.contains("File exists"), "{failure}");
         assert_eq!(failure.verdict, FailureEffect::NothingDone);
     }

@@ -53,10 +53,10 @@ resources:
     depends_on: a
     properties: { create: 'true', delete: 'echo still in use >&2; exit 1' }";
     let project = Project::deployed(template);
-    project.write_template("shop.yaml", "resources: {}");
+    project.write_template("shop.yaml", "\nresources: {}");
     for command in ["apply shop.yaml --yes", "destroy shop.yaml --yes"] {
         project.run(command, 3);
-        let stack = project.json("stack show shop");
+        let stack = project.json("stack show shop -o json");
         let reason = stack["reason"].as_str().unwrap();
         assert!(reason.starts_with('b'), "{reason}");
         assert_contains(reason, &["still in use"]);
@@ -189,6 +189,20 @@ resources:
         project.run(&format!("{request} shop.yaml {inputs}"), 0);
         assert_eq!(project.has("site"), exists, "{request}");
     }
+}
+
+#[test]
+fn destroy_runs_a_delete_command_that_was_never_applied() {
+    let template = "
+resources:
+  site: { type: Anneal::Command, properties: { create: mkdir site } }";
+    let project = Project::deployed(template);
+    project.write_template(
+        "shop.yaml",
+        &template.replace(" } }", ", delete: rmdir site } }"),
+    );
+    assert_contains(&project.run("destroy shop.yaml --yes", 0).stdout, &[EDITED]);
+    assert!(!project.has("site"));
 }
 
 #[test]
