@@ -178,6 +178,37 @@ class Scripts(unittest.TestCase):
         outcome = run(write_script("shared", body), ANNEAL_ENDPOINTS=anneal.connect().endpoints[0])
         assert outcome.stdout == "1\n", outcome
 
+    def test_corrected_step_runs_again_if_its_result_is_needed(self) -> None:
+        body = """
+            @anneal.step(read=lambda name: (here / name).exists(), undo=lambda name: (here / name).unlink())
+            def make(name):
+                (here / name).touch()
+                return {"name": globals()[sys.argv[1]]}
+            with anneal.flow("typo") as f: write("report", make("box")["name"])
+            f.wait()
+            """
+        path = write_script("typo", body)
+        assert "KeyError: 'nmae'" in run(path, "nmae").stderr.splitlines()[-1]
+        outcome = run(path, "__name__")
+        assert outcome.returncode == 0, outcome.stderr
+        assert path.with_name("report").read_text() == "__main__"
+
+    def test_traceback_quotes_no_secret_argument(self) -> None:
+        body = """
+            @anneal.step(secret="password")
+            def log_in(password):
+                try:
+                    raise ValueError("refused " + password)
+                except ValueError as error:
+                    raise RuntimeError("cannot log in") from error
+            with anneal.flow("login") as f: log_in(sys.argv[1])
+            f.wait()
+            """
+        errors = run(write_script("login", body), "hunter2-secret").stderr
+        assert "hunter2" not in errors
+        assert "in log_in" in errors
+        assert "RuntimeError: cannot log in" in errors
+
     def test_lost_result_is_never_passed_to_dependents_as_none(self) -> None:
         body = """
             import os

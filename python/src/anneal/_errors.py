@@ -20,7 +20,8 @@ class ClusterError(AnnealError):
 class StepFailed(AnnealError):
     """A step of a flow failed.
 
-    If the step ran in this process, `__cause__` is the exception that the step raised.
+    If the step ran in this process, `__cause__` is the exception that the step raised. If that exception quotes a secret,
+    `__cause__` has only its frames and the name of its type.
     """
 
     def __init__(self, step: str, message: str) -> None:

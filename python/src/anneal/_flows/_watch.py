@@ -18,6 +18,7 @@ from anneal._stacks._stack import MAP_AUTHOR, StackClient, author, request_id
 from anneal._stacks._template import EXPANDER_PREFIX, OPEN
 from anneal._wire import api
 from anneal._workers import _local_worker
+from anneal._workers._causes import without_text
 from anneal._workers._flow_hints import WATCHED_FLOWS
 from anneal._workers._older_objects import SPARED_REMARK, is_spared
 
@@ -154,7 +155,9 @@ class Completion:
             del undo_errors[first.resource]
         failed_undos = "".join(f"; the rollback failed to undo {name}: {text}" for name, text in sorted(undo_errors.items()))
         error = StepFailed(first.resource.removeprefix(EXPANDER_PREFIX), first.text + failed_undos + self._spared_steps())
-        error.__cause__ = _local_worker.step_error(self.stack.cluster, self.stack.name, first.resource)
+        cause = _local_worker.step_error(self.stack.cluster, self.stack.name, first.resource)
+        # The cluster also knows the secrets that reach a step through other steps.
+        error.__cause__ = without_text(cause) if cause and _MASK in first.text else cause
         return error
 
     def _spared_steps(self) -> str:

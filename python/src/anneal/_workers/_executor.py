@@ -31,6 +31,7 @@ from ._call_state import (
     store,
     update_key,
 )
+from ._causes import without_secrets
 from ._failures import CREATE, DELETE, EFFECT_NONE, EFFECT_UNKNOWN, OWNERSHIP_CHECK, PERMANENT, READ, UPDATE, to_failure
 from ._flow_hints import used_paths
 from ._older_objects import (
@@ -161,8 +162,7 @@ class Executor:
         return Outcome(answer, step)
 
     def _not_started(self, step: Step[Any], call: Any, error: BaseException) -> Outcome:
-        if not isinstance(error, Pending):
-            self.errors[call.stack, call.resource] = error
+        self._keep_error(step, call, error)
         failure = self._failure(step, call, error)
         failure.effect = EFFECT_NONE
         if not failure.message.startswith(OWNERSHIP_CHECK):
@@ -242,8 +242,7 @@ class Executor:
         return False
 
     def _failed(self, step: Step[Any], ctx: Context, call: Any, error: BaseException) -> Outcome:
-        if not isinstance(error, Pending):
-            self.errors[call.stack, call.resource] = error
+        self._keep_error(step, call, error)
         failure = self._failure(step, call, error, ctx.partial_result)
         if names := outdated_defaults(step, call):
             failure.message += f"; the call received the original default of {names[0]}: for the current one, list that name in `secret`"
@@ -261,6 +260,12 @@ class Executor:
             # rollback, the object may hold older data, and declaring the step again keeps it.
             failure.effect = EFFECT_UNKNOWN
         return Outcome(work.Answer(failure=failure), step, is_interrupted)
+
+    def _keep_error(self, step: Step[Any], call: Any, error: BaseException) -> None:
+        if not isinstance(error, Pending):
+            arguments = [_parse_json(text, {}) for text in (call.properties_json, call.known.properties_json)]
+            values = [given.get(name) for given in arguments for name in step.secret]
+            self.errors[call.stack, call.resource] = without_secrets(error, values)
 
     def _is_rolling_back(self, call: Any) -> bool:
         with contextlib.suppress(ClusterError):
@@ -382,6 +387,10 @@ class Executor:
             answer.absent.SetInParent()
             return True
         if found is True and is_result_lost and self._used_paths(call):
+            if may_give_up:
+                # The step has raised an error that only an edit can cure. The corrected step then runs again.
+                _log.warning("%s: the step failed after creating its object, which remains", call.resource)
+                return False
             # Dependent steps would receive None, and running the step again could create a duplicate.
             raise Fail("the object exists, but other steps need its result, which was lost: return the result from `read` instead of True")
         answer.made.CopyFrom(self._encode(step, call, stored if found is True else found))
