@@ -221,7 +221,6 @@ impl Predictor {
                     "unchanged" => None,
                     action => Some(format!("{action} {}", it.name)),
                 }),
-                _ => {}
             }
         }
         let outputs = found.documents.remove(&Kind::Outputs).unwrap_or_default();

@@ -87,7 +87,7 @@ fn saved_plan_and_review_survive_applies_without_changes() {
         .unwrap();
     let state = || {
         let show = ["review", "show", review["id"].as_str().unwrap()];
-        project.anneal().json::<serde_json::Value>(&show).unwrap()["state"].clone()
+        project.anneal().json(&show).unwrap()["state"].clone()
     };
     project.edit("two", "one");
     for comment in ["# first", "# second"] {

@@ -189,7 +189,7 @@ fn output_that_becomes_sensitive_reaches_its_reader() {
     let marked = marked.replace("vpc.output }", "vpc.output\n}");
     project.write("../net/main.tf", &marked);
     let preview = project.anneal().run(&["plan", "../net", "--downstream"]);
-    assert_contains(&preview.out, "app: COULD NOT BE PLANNED");
+    assert_contains(&preview.out, "reads the output cidr");
     apply_sibling(&project, "net", &marked, &[]);
     assert_eq!(
         show(&project, "app")["out_of_date"],
