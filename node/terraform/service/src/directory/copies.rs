@@ -467,7 +467,13 @@ impl<'a> Copies<'a> {
                     _ => !self.is_inherited(path, entry, is_as_prepared(path)),
                 };
                 is_changed |= differs;
-                differs || self.touched.contains(path) || manifest.temporary.contains_key(path)
+                // The cleanup after the earlier run may yet remove such a file from `apply/`.
+                let was_temporary =
+                    previous.temporary.contains_key(path) && manifest.files.contains_key(path);
+                differs
+                    || was_temporary
+                    || self.touched.contains(path)
+                    || manifest.temporary.contains_key(path)
             });
             is_changed |= has_actions && previous.metadata != self.manifest.metadata;
             if !is_changed && !self.upload.store.map_or(Ok(false), lacks_upload)? {

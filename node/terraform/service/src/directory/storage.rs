@@ -234,7 +234,7 @@ impl Storage {
                 tree::create_directory(&apply, &manifest.root)?;
                 copy_all(&files, &apply, &entries, sandbox)
             })?;
-            // The new revision has made all earlier plans stale.
+            // Earlier previews wrote their files from the replaced upload, so they cannot be applied.
             tree::remove(&self.path(PREVIEWS))?;
             manifest.stack.id = stack;
             write_json(&self.path(MANIFEST), &manifest)?;

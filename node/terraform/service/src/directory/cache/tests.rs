@@ -279,6 +279,27 @@ fn file_that_an_action_writes_during_a_plan_survives_the_upload() {
 }
 
 #[test]
+fn file_that_stops_being_temporary_survives_the_cleanup_of_the_earlier_run() {
+    let cluster = Cluster::new();
+    let files = [("built", "1")];
+    let metadata = |is_temporary| v1::FileMetadata {
+        name: "built".to_owned(),
+        mode: 0o644,
+        modified_ns: 1_000_000_000,
+        is_temporary,
+    };
+    let bundle = cluster.plan_with("a", &files, &[metadata(true)]);
+    cluster.commit(|home| home.upload = bundle);
+    cluster.update("a");
+    cluster.log.borrow_mut().settled_revision = 1;
+
+    let bundle = cluster.plan_with("a", &files, &[metadata(false)]);
+    cluster.on("a", |cache| cache.remove_temporary(&cluster.log.borrow()));
+    cluster.commit(|home| home.upload = bundle);
+    assert_eq!(cluster.files("a"), ["built=1"]);
+}
+
+#[test]
 fn returning_host_catches_up_and_keeps_what_it_has_not_stored() {
     let cluster = Cluster::new();
     cluster.apply("a", &[("x", "1")]);
