@@ -35,7 +35,7 @@ pub(crate) async fn delete(
     let protected = ProtectedResources::find(ctx, client, stack, file).await?;
     protected.check_unplanned(client, stack).await?;
     check_backend_before_deletion(ctx, client, stack).await?;
-    let template = protected.template_with_commands();
+    let template = protected.template_with_deletes();
     let edited = edited_deletes::request(ctx, client, stack, template).await?;
     let watch = watch_before_delete(client, stack, wait_mode).await?;
     if let Some(mut edited) = edited {

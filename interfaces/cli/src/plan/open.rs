@@ -58,7 +58,7 @@ pub(crate) async fn open_deletion(
             (found.await?, None)
         };
         check_backend_before_deletion(ctx, &session.client, &stack).await?;
-        let template = protected.template_with_commands();
+        let template = protected.template_with_deletes();
         let edited = edited_deletes::request(ctx, &session.client, &stack, template).await?;
         let mut request = edited.unwrap_or_else(|| {
             PlanRequest::new(Submission::delete(stack), SubmitOptions::default())

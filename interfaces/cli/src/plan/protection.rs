@@ -40,7 +40,7 @@ pub(crate) struct ProtectedResources {
     blocks: ProtectedBlocks,
     /// The template that is known to belong to the stack.
     own_template: Option<PathBuf>,
-    mentions_commands: bool,
+    may_declare_deletes: bool,
 }
 
 impl ProtectedResources {
@@ -117,9 +117,9 @@ impl ProtectedResources {
         self.guards.is_empty() && self.blocks.is_empty()
     }
 
-    /// Returns the stack's template if that template may declare a `delete` command.
-    pub(crate) fn template_with_commands(&self) -> Option<&Path> {
-        (self.own_template.as_deref()).filter(|_| self.mentions_commands)
+    /// Returns the stack's template if that template may declare a `delete` command or request.
+    pub(crate) fn template_with_deletes(&self) -> Option<&Path> {
+        (self.own_template.as_deref()).filter(|_| self.may_declare_deletes)
     }
 
     fn add(&mut self, path: &Path, prefix: &str, limits: &Limits) -> Outcome {
@@ -134,7 +134,8 @@ impl ProtectedResources {
                 ))
             })?;
         let text = String::from_utf8_lossy(&document.data);
-        self.mentions_commands |= text.contains("Anneal::Command") || text.contains("Anneal::Http");
+        self.may_declare_deletes |=
+            text.contains("Anneal::Command") || text.contains("Anneal::Http");
         for (name, resource) in template["resources"].as_object().into_iter().flatten() {
             let name = format!("{prefix}{name}");
             let nested = path.with_file_name(resource["type"].as_str().unwrap_or_default());

@@ -15,12 +15,7 @@ impl DeleteEditor for HttpProvider {
         if !is_edited || (is_tainted && applied.delete.is_none()) {
             return None;
         }
-        // A request without `{id}` is addressed by its path alone, which `read` must confirm.
-        let has_same_address = (declared.read == applied.read && applied.read.is_some())
-            || declared.delete.as_ref().is_some_and(RequestSpec::needs_id);
-        let is_same_object = has_same_address
-            && (&applied.url, &applied.create, &applied.id)
-                == (&declared.url, &declared.create, &declared.id);
+        let is_same_object = applied.names_same_object(&declared);
         if is_same_object {
             applied.delete = declared.delete;
         }
@@ -28,6 +23,29 @@ impl DeleteEditor for HttpProvider {
             to_private(&applied),
             Some(is_same_object),
         ))
+    }
+}
+
+impl HttpSpec {
+    /// Returns whether the `delete` request of `declared` addresses the object of this spec.
+    fn names_same_object(&self, declared: &Self) -> bool {
+        let has_same_service = (&self.url, &self.headers, &self.create, &self.id)
+            == (
+                &declared.url,
+                &declared.headers,
+                &declared.create,
+                &declared.id,
+            );
+        // A path without `{id}` contains the object's name, which any other edit may have changed.
+        let has_same_name = (&self.body, &self.read, &self.update, &self.find)
+            == (
+                &declared.body,
+                &declared.read,
+                &declared.update,
+                &declared.find,
+            );
+        has_same_service
+            && (has_same_name || declared.delete.as_ref().is_some_and(RequestSpec::needs_id))
     }
 }
 
@@ -57,10 +75,16 @@ mod tests {
         };
         let delete = json!({ "path": "/things/{id}" });
         assert_eq!(path(json!({})), None);
-        assert_eq!(path(json!({ "delete": delete })).unwrap(), "/things/{id}");
+        let named = json!({ "path": "/things/a" });
+        let body = json!({ "name": "a" });
+        let by_id = path(json!({ "delete": delete, "body": body }));
+        assert_eq!(by_id.unwrap(), "/things/{id}");
+        assert_eq!(path(json!({ "delete": named })).unwrap(), "/things/a");
         for edits in [
             json!({ "delete": delete, "url": "http://127.0.0.2" }),
-            json!({ "delete": { "path": "/things/other" } }),
+            json!({ "delete": delete, "headers": { "tenant": "other" } }),
+            json!({ "delete": named, "body": body }),
+            json!({ "delete": named, "read": named }),
         ] {
             assert_eq!(path(edits).unwrap(), "/typo/{id}");
         }
