@@ -209,6 +209,25 @@ class Scripts(unittest.TestCase):
         assert "in log_in" in errors
         assert "RuntimeError: cannot log in" in errors
 
+    def test_traceback_quotes_no_secret_of_an_earlier_step_or_run(self) -> None:
+        body = """
+            @anneal.step(secret="password")
+            def log_in(password): return "db://ann:" + password
+            @anneal.step
+            def query(address):
+                try:
+                    raise OSError("cannot open " + address)
+                except OSError as error:
+                    raise RuntimeError("query failed") from error
+            with anneal.flow("query") as f: query(log_in(sys.argv[1]))
+            f.wait()
+            """
+        path = write_script("query", body)
+        for _ in range(2):
+            errors = run(path, "hunter2-secret").stderr
+            assert "hunter2" not in errors
+            assert "RuntimeError: query failed" in errors
+
     def test_lost_result_is_never_passed_to_dependents_as_none(self) -> None:
         body = """
             import os

@@ -82,6 +82,17 @@ def test_exception_from_read_before_the_step_is_only_logged(error: BaseException
     assert f"`read` raised {type(error).__name__} before the step" in caplog.text
 
 
+@pytest.mark.parametrize("card", ['"4111222"', "4111222", '{"$anneal": "bytes", "value": "NDExMTIyMg=="}'])
+def test_warnings_and_causes_quote_no_secret(card: str, caplog: pytest.LogCaptureFixture) -> None:
+    source = "def fail(card): raise ValueError(f'bad {card}')\n@anneal.step(secret='card', read=fail, undo=lambda: None)\n"
+    step = run_cell(source + "def cell(card): fail(card)")
+    executor = Executor(None, lambda _: step)
+    execute(executor, action=CREATE, stack=card, properties_json=f'{{"card": {card}}}')
+    assert "before the step" in caplog.text
+    assert "4111" not in caplog.text
+    assert "hidden" in str(executor.errors[card, ""])
+
+
 def test_empty_search_does_not_overrule_an_exception() -> None:
     step = run_cell("@anneal.step(read=lambda: [])\ndef cell(): raise ValueError")
     executor = Executor(None, lambda _: step)

@@ -107,9 +107,13 @@ class Declaration:
             first = next(iter(call.step.parameters))
             _map_template.declare(template, call.name, call.item_call(), position=position, stage=call.stage, first_parameter=first)
 
+    def secret_arguments(self) -> list[Any]:
+        """Return the stored form of every secret argument."""
+        return [data for call in self.calls for name, data in call.encoded.items() if name in call.step.secret]
+
     def _mask_copied_secrets(self, previous: Template) -> frozenset[str]:
         """Keep secrets out of the labels of new calls, and return the secrets that occur in their visible arguments."""
-        arguments = [plain(data) for call in self.calls for name, data in call.encoded.items() if name in call.step.secret]
+        arguments = [plain(data) for data in self.secret_arguments()]
         known = {text for text in (*secrets_of(arguments), *_map_template.secret_strings(previous)) if len(text) >= _MIN_SECRET_LENGTH}
         new = self.calls[self.submitted :] if known else []
         literals = literals_in([call.contents(name) for call in new for name in call.encoded if not call.is_hidden(name)])

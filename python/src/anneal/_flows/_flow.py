@@ -17,6 +17,7 @@ from anneal._steps import REGISTRY, Step
 from anneal._wire import api
 from anneal._workers import _local_worker
 from anneal._workers._flow_hints import set_used_paths
+from anneal._workers._secrets import remember_secret
 
 from . import _exit, _watch
 from ._declaration import Declaration, StoredFlow
@@ -270,6 +271,8 @@ class Flow:
         if self._runs_steps:
             # Record the paths before submitting, because a local worker may receive the steps immediately.
             set_used_paths(self.cluster, self.name, self._declaration.used_paths())
+            # A step that need not run again may still have passed its secret on.
+            remember_secret(self.name, self._declaration.secret_arguments())
         try:
             return self._stack.submit(submission)
         except ClusterError as error:

@@ -18,9 +18,9 @@ from anneal._stacks._stack import MAP_AUTHOR, StackClient, author, request_id
 from anneal._stacks._template import EXPANDER_PREFIX, OPEN
 from anneal._wire import api
 from anneal._workers import _local_worker
-from anneal._workers._causes import without_text
 from anneal._workers._flow_hints import WATCHED_FLOWS
 from anneal._workers._older_objects import SPARED_REMARK, is_spared
+from anneal._workers._secrets import MASK, without_text
 
 from ._progress import print_event
 
@@ -34,7 +34,6 @@ _MIN_WATCH_SECONDS = 0.1
 _UNREACHABLE_AFTER_SECONDS = 60.0
 _RECONNECT_DELAY_SECONDS = 0.5
 UNDO_POLL_SECONDS = 0.1
-_MASK = "******"
 
 Outputs = dict[str, Any]
 
@@ -98,7 +97,7 @@ class Completion:
         if snapshot.status == "converged":
             if self.is_rolled_back:
                 raise self._step_failure() or FlowCancelled(f"flow {name} was cancelled and rolled back{self._spared_steps()}")
-            if all(item.json and not item.hidden and _MASK not in item.json for item in snapshot.outputs):
+            if all(item.json and not item.hidden and MASK not in item.json for item in snapshot.outputs):
                 return {item.name: json.loads(item.json) for item in snapshot.outputs}
             return self.stack.outputs()
         if snapshot.paused and self._is_cancelled():
@@ -157,7 +156,7 @@ class Completion:
         error = StepFailed(first.resource.removeprefix(EXPANDER_PREFIX), first.text + failed_undos + self._spared_steps())
         cause = _local_worker.step_error(self.stack.cluster, self.stack.name, first.resource)
         # The cluster also knows the secrets that reach a step through other steps.
-        error.__cause__ = without_text(cause) if cause and _MASK in first.text else cause
+        error.__cause__ = without_text(cause) if cause and MASK in first.text else cause
         return error
 
     def _spared_steps(self) -> str:

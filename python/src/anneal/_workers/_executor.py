@@ -31,7 +31,6 @@ from ._call_state import (
     store,
     update_key,
 )
-from ._causes import without_secrets
 from ._failures import CREATE, DELETE, EFFECT_NONE, EFFECT_UNKNOWN, OWNERSHIP_CHECK, PERMANENT, READ, UPDATE, to_failure
 from ._flow_hints import used_paths
 from ._older_objects import (
@@ -44,6 +43,7 @@ from ._older_objects import (
     spares_older_objects,
 )
 from ._outcomes import Outcome, OutcomeCache
+from ._secrets import masked, remember_secret, without_secrets
 from ._shared_objects import SharedObjects, takes_context
 from ._values_results import encode_result, stored_result
 
@@ -86,6 +86,7 @@ class Executor:
         answer, step = work.Answer(call=call.id), None
         try:
             step = self._find_step(call.type)
+            _remember_secrets(step, call)
             self._dispatch(step, ctx, call, answer)
             store(step, call, answer)
         except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
@@ -162,7 +163,7 @@ class Executor:
         return Outcome(answer, step)
 
     def _not_started(self, step: Step[Any], call: Any, error: BaseException) -> Outcome:
-        self._keep_error(step, call, error)
+        self._keep_error(call, error)
         failure = self._failure(step, call, error)
         failure.effect = EFFECT_NONE
         if not failure.message.startswith(OWNERSHIP_CHECK):
@@ -204,7 +205,7 @@ class Executor:
                 "%s: `read` raised %s before the step, so the object counts as new, and can be undone: %s",
                 call.resource,
                 type(error).__name__,
-                error,
+                masked(call.stack, str(error)),
             )
             found = None
         _ensure_active(ctx)
@@ -242,7 +243,7 @@ class Executor:
         return False
 
     def _failed(self, step: Step[Any], ctx: Context, call: Any, error: BaseException) -> Outcome:
-        self._keep_error(step, call, error)
+        self._keep_error(call, error)
         failure = self._failure(step, call, error, ctx.partial_result)
         if names := outdated_defaults(step, call):
             failure.message += f"; the call received the original default of {names[0]}: for the current one, list that name in `secret`"
@@ -261,11 +262,9 @@ class Executor:
             failure.effect = EFFECT_UNKNOWN
         return Outcome(work.Answer(failure=failure), step, is_interrupted)
 
-    def _keep_error(self, step: Step[Any], call: Any, error: BaseException) -> None:
+    def _keep_error(self, call: Any, error: BaseException) -> None:
         if not isinstance(error, Pending):
-            arguments = [_parse_json(text, {}) for text in (call.properties_json, call.known.properties_json)]
-            values = [given.get(name) for given in arguments for name in step.secret]
-            self.errors[call.stack, call.resource] = without_secrets(error, values)
+            self.errors[call.stack, call.resource] = without_secrets(call.stack, error)
 
     def _is_rolling_back(self, call: Any) -> bool:
         with contextlib.suppress(ClusterError):
@@ -378,7 +377,8 @@ class Executor:
                 return False
             failure = self._failure(step, call, error)
             if may_give_up and getattr(failure, "class") == PERMANENT and not failure.pending:
-                _log.warning("%s: `read` failed after the step, so any object of the step remains: %s", call.resource, failure.message)
+                reason = masked(call.stack, failure.message)
+                _log.warning("%s: `read` failed after the step, so any object of the step remains: %s", call.resource, reason)
                 return False
             raise
         # A search without matches does not prove that a step has completed.
@@ -441,6 +441,12 @@ class Executor:
         answer.made.differences.add(property=next(iter(step.parameters), "result"))
 
 
+def _remember_secrets(step: Step[Any], call: Any) -> None:
+    for text in (call.properties_json, call.known.properties_json) if step.secret else ():
+        arguments = _parse_json(text, {})
+        remember_secret(call.stack, [arguments.get(name) for name in step.secret])
+
+
 def _create_probe(call: Any) -> Any:
     probe = work.Call()
     probe.CopyFrom(call)
@@ -451,7 +457,7 @@ def _create_probe(call: Any) -> Any:
 def _accept_found_object(call: Any, failed: Outcome, answer: Any) -> None:
     """Count a failed create as complete."""
     failure = failed.answer.failure
-    _log.warning("%s: `read` found the object, although the step raised %s", call.resource, failure.message)
+    _log.warning("%s: `read` found the object, although the step raised %s", call.resource, masked(call.stack, failure.message))
     if _has_object(failed.before):
         set_origin(answer.made, Origin.ADOPTED if _is_older(failed.before) else Origin.SHARED)
 
