@@ -3,6 +3,7 @@
 mod capacity;
 mod deployments;
 mod entry_points;
+mod failures;
 mod instances;
 mod nested_updates;
 

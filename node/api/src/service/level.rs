@@ -7,10 +7,11 @@ use anneal_changes::submission::{StackReader as _, SubmitError, read_fragment};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
-    command::Hook,
+    command::{Hook, StackAction},
     digest::Digest,
     id::{InstanceId, ResourceId, StackId, Text},
     message::Message,
+    outcome::WaitReason,
     row::{LastAction, ReportedDrift},
     view::Phase,
 };
@@ -23,7 +24,8 @@ use super::{
     group_history::{GroupHistory, is_added_by_rollout},
     page_token::{self, ResourcePage},
     resource::{
-        ResourceDetail, ResourceSnapshot, is_running, last_error_message, snapshot_resource,
+        ResourceDetail, ResourceSnapshot, drift_reason, is_running, last_error_message,
+        snapshot_resource,
     },
     stack_action::{action_at_hook, container_action},
 };
@@ -67,6 +69,8 @@ struct NestedSummary {
     phase: Phase,
     /// The first failed resource and its current instance.
     failed: Option<(Text, ResourceId, Option<InstanceId>)>,
+    /// The first resource that has drifted, and how.
+    drifted: Option<(Text, Message)>,
     are_new: bool,
     /// Whether every managed object is marked unhealthy. Marking a nested template or group
     /// unhealthy marks all objects inside it.
@@ -172,6 +176,14 @@ impl Api {
                     ("check".into(), "failed".into());
                 resource.reason_details = vec![coded(&Message::ReplacementDeferred)];
                 resource.reason = resource_reason(&resource.reason_details);
+            }
+            let is_checked = (found.action)
+                .is_some_and(|last| last.action == StackAction::Check && last.result.is_some());
+            if let Some((name, drift)) = below.drifted.as_ref().filter(|_| is_checked) {
+                (resource.last_action, resource.last_action_status) =
+                    ("check".into(), "failed".into());
+                resource.failed = name.to_string();
+                set_failure(&mut resource, Some(drift));
             }
         }
         if let Some((name, id, current)) = found.nested.and_then(|below| below.failed) {
@@ -292,6 +304,7 @@ fn summarize_nested(state: &StateMachine, stack: StackId, name: &str) -> Option<
         let below = found.get_or_insert(NestedSummary {
             phase,
             failed: None,
+            drifted: None,
             are_new: true,
             are_marked: true,
             has_mark: false,
@@ -302,7 +315,13 @@ fn summarize_nested(state: &StateMachine, stack: StackId, name: &str) -> Option<
         if rank(phase) > rank(below.phase) {
             below.phase = phase;
         }
-        if phase == Phase::Failed && below.failed.is_none() {
+        let has_failed = || match phase {
+            Phase::Unwanted => {
+                matches!(state.explain(resource.id), Some(WaitReason::Failed { .. }))
+            }
+            _ => phase == Phase::Failed,
+        };
+        if below.failed.is_none() && has_failed() {
             let current = resource.current.as_ref().map(|current| current.id);
             below.failed = Some((resource.name.clone(), resource.id, current));
         }
@@ -311,7 +330,12 @@ fn summarize_nested(state: &StateMachine, stack: StackId, name: &str) -> Option<
         below.are_marked &= row.is_some_and(|row| {
             row.drift == Some(ReportedDrift::Marked) || row.traits.is_reference()
         });
-        below.has_mark |= row.is_some_and(|row| row.drift == Some(ReportedDrift::Marked));
+        let is_marked = row.is_some_and(|row| row.drift == Some(ReportedDrift::Marked));
+        below.has_mark |= is_marked;
+        if below.drifted.is_none() && !is_marked {
+            let drift = drift_reason(resource.current.as_ref());
+            below.drifted = drift.map(|drift| (resource.name.clone(), drift));
+        }
         below.has_update |= row.is_some_and(|row| row.updated_s > 0);
         if let Some(row) = row.filter(|row| row.created_s > 0) {
             below.created_s = match below.created_s {

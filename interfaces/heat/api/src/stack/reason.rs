@@ -71,7 +71,10 @@ async fn first_nested_failure(
     let children = call.list_children(stack, true).await?;
     let is_failed =
         |resource: &&v1::Resource| matches!(resource.change_phase(), "failed" | "on_hold");
-    let found = children.iter().find(is_failed);
+    // A failed deletion or check has no failed phase.
+    let has_failed_action = |resource: &&v1::Resource| resource_state(resource).has_failed();
+    let found =
+        (children.iter().find(is_failed)).or_else(|| children.iter().find(has_failed_action));
     Ok(found.map(|resource| failure_of(stack, resource)))
 }
 

@@ -32,6 +32,10 @@ pub(super) fn last_action(
     match phase {
         Phase::Unwanted => match wait {
             Some(WaitReason::Failed { .. }) => ("delete", failed),
+            // The deletion has not begun.
+            Some(WaitReason::StillRequired { .. }) if present.is_some() => {
+                (completed_action, complete)
+            }
             _ => ("delete", in_progress),
         },
         Phase::InFlight => (current_action, in_progress),
