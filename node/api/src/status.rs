@@ -60,7 +60,9 @@ pub(crate) fn to_status(error: SubmitError) -> Status {
         // Not `Unavailable`, because the client would then retry the oversized request on the next
         // member.
         SubmitError::NoMemory { .. } => status(Code::ResourceExhausted, "no_memory", &message),
-        SubmitError::DiskFull(_) => status(Code::ResourceExhausted, "disk_full", &message),
+        SubmitError::DiskFull(_) | SubmitError::HostDiskFull(_) => {
+            status(Code::ResourceExhausted, "disk_full", &message)
+        }
         SubmitError::Rejected(rejection) => rejection_status(&rejection),
         SubmitError::PlanStale { .. } | SubmitError::PlanOutdated(_) => {
             status(Code::FailedPrecondition, "plan_stale", &message)

@@ -146,6 +146,9 @@ pub enum SubmitError {
          or run `anneal cluster transfer-leader`", .0.display()
     )]
     DiskFull(std::path::PathBuf),
+    /// The disk that holds the stack's working directory is nearly full.
+    #[error("{0}")]
+    HostDiskFull(String),
     /// The state machine rejected the change.
     #[error(transparent)]
     Rejected(#[from] Rejection),

@@ -2,20 +2,24 @@
 //! from hosts that accept no work.
 
 mod staying;
+mod unfit;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anneal_policy::Policy;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{CommandKind, HostCommand};
+use anneal_statemachine::event::{Event, EventKind};
 use anneal_statemachine::id::{EngineRef, StackId, Text};
 use anneal_statemachine::level::Feature;
 use anneal_statemachine::row::{EngineRow, HOSTED, Home, LeaseState, TakeoverPhase};
 use anneal_store::replica::{Leadership, ProposeError, Replica};
 use futures_util::future::try_join_all;
+use tokio::sync::broadcast::error::TryRecvError;
 use tokio::task::spawn_blocking;
 
+use self::unfit::UnfitHomes;
 use super::candidate::eligible_engines;
 use crate::lease::service::hosting_member;
 
@@ -36,13 +40,22 @@ struct Move {
 
 /// Runs until the leadership ends.
 pub(super) async fn run(replica: Replica, leadership: Leadership) -> Result<(), ProposeError> {
+    let (mut changes, mut unfit) = (replica.changes(), UnfitHomes::default());
     loop {
         tokio::time::sleep(INTERVAL).await;
+        loop {
+            match changes.try_recv() {
+                Ok(applied) => record_declines(&replica, &applied.events, &mut unfit),
+                Err(TryRecvError::Lagged(_)) => {}
+                Err(TryRecvError::Empty | TryRecvError::Closed) => break,
+            }
+        }
+        unfit.remove_expired(Instant::now());
         if replica.read(StateMachine::feature_level) < Feature::CallTakeover.since() {
             continue;
         }
         let mut commands = Vec::from_iter(removed(&replica).into_iter().map(HostCommand::Release));
-        let moves = replica.read(due_moves);
+        let moves = replica.read(|machine| due_moves(machine, &unfit));
         if !moves.is_empty() {
             let replica = replica.clone();
             let to_commands = move || {
@@ -54,6 +67,25 @@ pub(super) async fn run(replica: Replica, leadership: Leadership) -> Result<(), 
         let propose =
             |command| replica.propose_until_applied(&leadership, CommandKind::Host(command));
         try_join_all(commands.into_iter().map(propose)).await?;
+    }
+}
+
+fn record_declines(replica: &Replica, events: &[Event], unfit: &mut UnfitHomes) {
+    for event in events {
+        let (Some(stack), Some((resource, _))) = (event.stack, &event.resource) else {
+            continue;
+        };
+        if event.kind != EventKind::Declined {
+            unfit.progressed(stack);
+            continue;
+        }
+        let home = replica.read(|machine| {
+            let host = machine.placement_host(*resource)?;
+            (machine.home(stack)?.host == *host).then(|| host.clone())
+        });
+        if let Some(home) = home {
+            unfit.declined(stack, &home, Instant::now());
+        }
     }
 }
 
@@ -72,16 +104,18 @@ fn removed(replica: &Replica) -> Vec<EngineRef> {
     })
 }
 
-/// Chooses a new home for each stack that may move, and whose home accepts no work or whose earlier
-/// home is back. Prefers a host with the same directory path, and then the host with the fewest
-/// stacks.
-fn due_moves(machine: &StateMachine) -> Vec<Move> {
+/// Chooses a new home for each stack that may move, and whose home accepts none of its work or
+/// whose earlier home is back. Prefers a host with the same directory path, and then the host with
+/// the fewest stacks.
+fn due_moves(machine: &StateMachine, unfit: &UnfitHomes) -> Vec<Move> {
     let rows = eligible_engines(machine).map(|found| found.row);
     let serving = Vec::from_iter(rows.filter(|row| row.offers(HOSTED)));
-    let serves = |host: &Text| serving.iter().any(|row| row.host == *host);
+    let serves = |stack, host: &Text| {
+        serving.iter().any(|row| row.host == *host) && !unfit.contains(stack, host)
+    };
     let due = machine.homes().filter(|(stack, home)| {
-        (!serves(&home.host) || home.origin.as_ref().is_some_and(serves))
-            && machine.may_move_home(*stack)
+        let is_back = home.origin.as_ref().is_some_and(|it| serves(*stack, it));
+        (!serves(*stack, &home.host) || is_back) && machine.may_move_home(*stack)
     });
     let mut due = due.peekable();
     if due.peek().is_none() {
@@ -98,7 +132,9 @@ fn due_moves(machine: &StateMachine) -> Vec<Move> {
             (row.takeover.directory.as_ref()).is_none_or(|it| it.path != home.path)
         };
         let allowed = serving.iter().copied().filter(|row| {
-            policy.allows_engine(&row.labels) && (is_origin(row) || !serves(&home.host))
+            policy.allows_engine(&row.labels)
+                && !unfit.contains(stack, &row.host)
+                && (is_origin(row) || !serves(stack, &home.host))
         });
         let to = allowed
             .min_by_key(|row| (!is_origin(row), changes_path(row), stacks.get(&row.host)))?;

@@ -383,11 +383,14 @@ fn check_relative(path: &str) -> Result<(), SubmitError> {
     }
 }
 
+const FULL_DISK_HINT: &str =
+    "Free space there, or move the host's stacks with `anneal cluster drain`";
+
 #[expect(clippy::needless_pass_by_value, reason = "passed to `map_err`")]
 fn disk_error(error: io::Error) -> SubmitError {
     let mut message = format!("cannot write the working directory: {error}");
     if error.kind() == io::ErrorKind::StorageFull {
-        message += ". Free space there, or move the host's stacks with `anneal cluster drain`";
+        message = format!("{message}. {FULL_DISK_HINT}");
     }
     if error.kind() != io::ErrorKind::HostUnreachable {
         return SubmitError::Internal(message);

@@ -202,10 +202,11 @@ impl ConfigurationPlanner for Configurations {
         let planned = on_large_stack(request.limits, request.policy.is_set(), || {
             self.run(request, false)
         })?;
+        let on_host = |message| format!("on host {}: {message}", request.host);
         planned.map_err(|error| match error {
-            SubmitError::Internal(message) if !self.settings.allows_local_directory => {
-                SubmitError::Internal(format!("on host {}: {message}", request.host))
-            }
+            error if self.settings.allows_local_directory => error,
+            SubmitError::Internal(message) => SubmitError::Internal(on_host(message)),
+            SubmitError::HostDiskFull(message) => SubmitError::HostDiskFull(on_host(message)),
             other => other,
         })
     }

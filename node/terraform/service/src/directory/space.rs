@@ -10,7 +10,7 @@ use anneal_memory::DiskSpace;
 use anneal_policy::Policy;
 
 use super::storage::{PLAN, PREVIEWS, Storage};
-use super::{WorkingDirectories, disk_error, tree};
+use super::{FULL_DISK_HINT, WorkingDirectories, disk_error, tree};
 
 /// Growth that a nearly full disk still accepts, because the edit may be one that deletes resources.
 const SMALL_UPLOAD_BYTES: u64 = 256 << 10;
@@ -85,7 +85,10 @@ pub(super) fn make_room(
         let stacks = directories.all_stacks().map_err(disk_error)?;
         remove_idle_copies(&stacks, demand.storage).map_err(disk_error)?;
         if space()?.is_nearly_full() && !demand.is_destroy && growth > SMALL_UPLOAD_BYTES {
-            return Err(SubmitError::DiskFull(host_directory.to_owned()));
+            return Err(SubmitError::HostDiskFull(format!(
+                "the disk for {} is nearly full. {FULL_DISK_HINT}",
+                host_directory.display()
+            )));
         }
     }
     Ok(())

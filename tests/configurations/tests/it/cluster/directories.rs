@@ -197,6 +197,27 @@ fn committed_destroy_runs_its_provisioner_on_another_host() {
 }
 
 #[test]
+fn stack_leaves_a_home_that_cannot_write_its_directory() {
+    let (cluster, home) = at_home_on_follower();
+    let on_members = |verb, offsets: [usize; MEMBERS]| {
+        for offset in offsets {
+            let address = cluster.members[(home + offset) % MEMBERS].address();
+            cluster.anneal().ok(&["cluster", verb, address]);
+        }
+    };
+    // In this order, no other host ever accepts work while the home does not.
+    on_members("drain", [2, 1, 0]);
+    cluster.project.write("note.txt", "two\n");
+    cluster.submit("destroy");
+    let top = (cluster.project).path(&format!("../host-{home}/configurations"));
+    fs::rename(&top, top.with_extension("away")).unwrap();
+    fs::write(&top, "").unwrap();
+    on_members("undrain", [0, 1, 2]);
+    cluster.wait_until_idle();
+    assert_eq!(cluster.project.read("../farewell"), "two\n");
+}
+
+#[test]
 fn plan_names_the_resources_that_store_a_path_of_one_host() {
     let source = r#"resource "terraform_data" "free" { input = "./note.txt" }
         resource "terraform_data" "tied" { input = abspath("note.txt") }"#;
