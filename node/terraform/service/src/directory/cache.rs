@@ -21,8 +21,8 @@ use serde::{Deserialize, Serialize};
 use super::listing::{Collector, Listing, Stored};
 use super::owner;
 use super::storage::{
-    APPLY, LISTING, MANIFEST, MARKER, Manifest, PLAN, PREVIEWS, STAGED, StackKey, Storage,
-    read_json, write_json,
+    APPLY, LISTING, MANIFEST, MARKER, Manifest, PLAN, STAGED, StackKey, Storage, read_json,
+    write_json,
 };
 use super::tree::{self, Entry, Stamps, Tree};
 
@@ -325,7 +325,7 @@ impl Cache<'_> {
                 self.write(store, &apply, path, stored)?;
             }
         }
-        tree::remove(&storage.path(PREVIEWS))?;
+        storage.remove_stale_previews(&target.manifest)?;
         let manifest = Manifest {
             stack: self.stack.clone(),
             ..target.manifest.clone()

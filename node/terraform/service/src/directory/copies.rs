@@ -494,6 +494,7 @@ impl<'a> Copies<'a> {
             metadata,
             is_complete: previous.is_none(),
             is_clean,
+            is_idle: !has_actions,
             ..manifest
         };
         self.storage.stage(&manifest, &entries, sandbox)?;

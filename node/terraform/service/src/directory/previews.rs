@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use anneal_provider_core::Sandbox;
 
-use super::storage::{PLAN, PREVIEWS, STAGED_LEVELS, Storage, copy_all};
+use super::storage::{Manifest, PLAN, PREVIEWS, STAGED_LEVELS, Storage, copy_all};
 use super::{owner, tree};
 
 /// Maximum number of previews per stack whose files are kept. Each may hold a complete build.
@@ -81,6 +81,14 @@ impl Storage {
             copy_all(&files, &plan, &saved, sandbox)
         })?;
         Ok(true)
+    }
+
+    /// Removes the files of the previews that the upload `installed` has made stale.
+    pub(super) fn remove_stale_previews(&self, installed: &Manifest) -> io::Result<()> {
+        if installed.is_idle {
+            return Ok(());
+        }
+        tree::remove(&self.path(PREVIEWS))
     }
 }
 

@@ -60,6 +60,9 @@ pub(super) struct Manifest {
     /// Whether the generated files that a complete upload lacks move to `retained/`.
     #[serde(default)]
     pub(super) is_clean: bool,
+    /// Whether the upload's plan had no actions, so that earlier plans may still be applied.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_idle: bool,
     /// The content of the `files` that last only until `revision` has converged.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) temporary: BTreeMap<PathBuf, FileId>,
@@ -234,8 +237,7 @@ impl Storage {
                 tree::create_directory(&apply, &manifest.root)?;
                 copy_all(&files, &apply, &entries, sandbox)
             })?;
-            // Earlier previews wrote their files from the replaced upload, so they cannot be applied.
-            tree::remove(&self.path(PREVIEWS))?;
+            self.remove_stale_previews(&manifest)?;
             manifest.stack.id = stack;
             write_json(&self.path(MANIFEST), &manifest)?;
         }

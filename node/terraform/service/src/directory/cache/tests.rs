@@ -15,6 +15,7 @@ use super::*;
 use crate::directory::copies::{Copies, Upload};
 use crate::directory::head::Pin;
 use crate::directory::layout::Layout;
+use crate::directory::storage::PREVIEWS;
 
 #[derive(Default)]
 struct Memory {
@@ -127,6 +128,16 @@ impl Cluster {
         files: &[(&str, &str)],
         metadata: &[v1::FileMetadata],
     ) -> Option<FileId> {
+        self.stage(host, files, metadata, true)
+    }
+
+    fn stage(
+        &self,
+        host: &str,
+        files: &[(&str, &str)],
+        metadata: &[v1::FileMetadata],
+        has_actions: bool,
+    ) -> Option<FileId> {
         let files = files.iter();
         let files: Files = (files.map(|it| (it.0.to_owned(), it.1.as_bytes().into()))).collect();
         let store = self.log.borrow().clone();
@@ -150,7 +161,7 @@ impl Cluster {
         };
         let pin = store.home.as_ref().map(|_| &pin);
         let copies = Copies::prepare(self.storage(host), upload, pin).unwrap();
-        copies.stage(true, false, u64::MAX).unwrap().bundle
+        copies.stage(has_actions, false, u64::MAX).unwrap().bundle
     }
 
     fn apply(&self, host: &str, files: &[(&str, &str)]) {
@@ -209,6 +220,20 @@ fn another_host_gets_the_same_tree() {
     cluster.update("c");
     let empty = fs::metadata(cluster.path("c", "empty")).unwrap();
     assert_eq!(empty.permissions().mode() & 0o777, 0o700);
+}
+
+#[test]
+fn files_of_earlier_previews_last_until_an_apply_with_actions() {
+    let cluster = Cluster::new();
+    cluster.apply("a", &[("x", "1")]);
+    let previews = cluster.storage("a").path(PREVIEWS);
+    fs::create_dir(&previews).unwrap();
+    let bundle = cluster.stage("a", &[("x", "comment")], &[], false);
+    cluster.commit(|home| home.upload = bundle);
+    assert_eq!(cluster.files("a"), ["x=comment"]);
+    assert!(previews.exists());
+    cluster.apply("a", &[("x", "2")]);
+    assert!(!previews.exists());
 }
 
 #[test]
