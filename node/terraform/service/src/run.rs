@@ -516,7 +516,7 @@ impl Run<'_> {
         };
         if !stack.is_converged {
             let effect = if !self.configuration.is_partial() {
-                "Applying continues its work."
+                "Applying continues the work that this configuration still needs."
             } else if self.configuration.targets.is_empty() {
                 "Its work that this plan does not show is left to a later plan."
             } else {

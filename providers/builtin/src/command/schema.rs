@@ -40,7 +40,7 @@ pub(super) fn schema() -> TypeSchema {
         command(
             "delete",
             "The command that deletes the object. Also runs for the leftover of a failed \
-             `create`, so it should cope with an incomplete object.",
+             `create` that `read` finds, so it should cope with an incomplete object.",
         ),
         PropertySchema::new(
             "adopt",

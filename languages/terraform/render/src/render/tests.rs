@@ -218,6 +218,30 @@ fn every_action_is_explained_and_counted() {
 }
 
 #[test]
+fn undecided_check_block_is_left_to_the_next_plan() {
+    let check = |kind, address: &str| CheckResult {
+        kind,
+        address: address.into(),
+        instances: vec![InstanceCheck {
+            address: address.into(),
+            status: CheckStatus::Unknown,
+            messages: Vec::new(),
+        }],
+    };
+    let plan = PlannedChanges {
+        resources: vec![change("x_server.a", Action::Create, "null", "{}")],
+        checks: vec![
+            check(CheckKind::Resource, "x_server.a"),
+            check(CheckKind::Check, "check.up"),
+        ],
+        ..PlannedChanges::default()
+    };
+    let text = text_with(&plan, Options::default());
+    assert!(text.contains("x_server.a: will be checked during apply"));
+    assert!(text.contains("check.up: will be checked by the next plan"));
+}
+
+#[test]
 fn empty_plan_reports_no_changes() {
     let unchanged = change("x_server.a", Action::NoOp, "{}", "{}");
     assert_eq!(

@@ -21,7 +21,7 @@ const EXCLUDED: &str = "the path is excluded from the upload to the cluster, by 
     as a state, plan or variable file, a tool's data or a link that leaves the repository; remove \
     the rule, move the file, or narrow the pattern";
 const NOT_ON_HOST: &str = "the path is outside the uploaded files, and does not exist on the \
-    member's host; move the file into the Git repository and use a relative path, or send the file \
+    member's host; use a relative path to a file in the Git repository, or send the file \
     with --pass-file";
 const COPY_MISSING: &str = "the stack's uploaded files are not on this member's host; run \
     `anneal apply` again";
