@@ -18,7 +18,11 @@ resources:
 ";
 
 async fn directories() -> Heat {
-    let world = TestServer::new().await;
+    let world = TestServer::with(|config| {
+        config.settings.transient_attempts = 1;
+        config.settings.conflict_attempts = 1;
+    })
+    .await;
     let text = DIRECTORIES.replace("HOME", world.path("member").to_str().unwrap());
     let heat = Heat::create_on(world, json!({ "template": template(&text) })).await;
     heat.until("CREATE_COMPLETE").await;
