@@ -172,15 +172,20 @@ impl Provider {
     }
 
     /// Handles `MoveResourceState`, which moves an object to another resource type. The target type
-    /// must have all attributes of the source type.
+    /// must have every attribute of the source that is neither null nor empty.
     pub(crate) fn move_state(
         &self,
         request: MoveResourceStateRequest,
     ) -> MoveResourceStateResponse {
+        let mut source = request.source_state.unwrap_or_default();
+        if let Ok(serde_json::Value::Object(mut state)) = serde_json::from_slice(&source.json) {
+            state.retain(|_, value| !value.is_null() && value != "");
+            source.json = serde_json::Value::Object(state).to_string().into();
+        }
         let upgraded = self.upgrade(&UpgradeResourceStateRequest {
             type_name: request.target_type_name,
             version: request.source_schema_version,
-            raw_state: request.source_state,
+            raw_state: Some(source),
         });
         MoveResourceStateResponse {
             target_state: upgraded.upgraded_state,

@@ -60,8 +60,12 @@ fn deposed_states(stack: &StoredStack, context: Context<'_>) -> BTreeMap<String,
 }
 
 /// Summarizes a plan: the number of changes of each kind, and the blocks that are deferred to a
-/// later plan.
-pub(crate) fn counts(plan: &PlannedChanges, instances: &[PlannedInstance]) -> v1::PreviewSummary {
+/// later plan. `imports_state` is set if the plan imports every object of a state file.
+pub(crate) fn counts(
+    plan: &PlannedChanges,
+    instances: &[PlannedInstance],
+    imports_state: bool,
+) -> v1::PreviewSummary {
     let totals = render::totals(plan);
     let unchanged = plan.resources.iter().filter(|change| {
         change.address.resource.mode == ResourceMode::Managed && change.action == Action::NoOp
@@ -73,7 +77,12 @@ pub(crate) fn counts(plan: &PlannedChanges, instances: &[PlannedInstance]) -> v1
         delete: totals.delete,
         forget: totals.forget,
         unchanged: unchanged.count() as u64,
-        import: instances.iter().filter(|it| it.import.is_some()).count() as u64,
+        // A move to another type is stored like an import, but the user has not asked for one.
+        import: if imports_state {
+            instances.iter().filter(|it| it.import.is_some()).count() as u64
+        } else {
+            totals.import
+        },
         changes: totals.to_string(),
         drifted: plan.drift.len() as u64,
         deferred: plan.deferred.keys().map(ToString::to_string).collect(),

@@ -556,6 +556,7 @@ impl Run<'_> {
         let refreshed = !self.configuration.skip_refresh && !record.run.trusts_observations;
         let observed_ms = stack.and_then(|it| it.observed_ms).filter(|_| !refreshed);
         let changes = changes.unwrap_or_default();
+        let imports_state = self.request.terraform_state.is_some();
         let mut summary = v1::PreviewSummary {
             plan_id: plan_id.unwrap_or_default(),
             base_revision: stack.map_or(0, |it| it.revision),
@@ -563,7 +564,7 @@ impl Run<'_> {
             refreshed,
             is_json_partial: self.configuration.allows_partial_json && plan.omitted.instances > 0,
             observed_ms: observed_ms.unwrap_or_default(),
-            ..document::counts(plan, &changes.instances)
+            ..document::counts(plan, &changes.instances, imports_state)
         };
         summary.unchanged += plan.omitted.instances as u64;
         let outputs = changes.deferred_outputs.iter();

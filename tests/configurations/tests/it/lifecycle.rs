@@ -227,6 +227,16 @@ fn moved_block_keeps_the_object() {
 }
 
 #[test]
+fn move_to_another_type_is_not_counted_as_an_import() {
+    let project = applied(&[thing("a", "").replace("rehearsal_thing", "rehearsal_old")]);
+    let moved = "moved {\n from = rehearsal_old.a\n to = rehearsal_thing.a\n}\n";
+    project.write("main.tf", &(thing("a", "") + moved));
+    let output = project.ok(&["tofu", "apply", "-auto-approve"]).out;
+    assert!(output.contains("Resources: 0 added"), "{output}");
+    assert_eq!(project.cloud.names(), ["a"]);
+}
+
+#[test]
 fn targeted_destroy_deletes_an_object_whose_address_changes() {
     let moved = "moved {\n from = rehearsal_thing.old\n to = rehearsal_thing.a\n}\n";
     for (label, source) in [
