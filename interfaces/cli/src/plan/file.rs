@@ -83,6 +83,9 @@ pub(crate) struct SavedPlan {
     /// The name and the action of each planned change.
     #[prost(message, repeated, tag = "24")]
     resources: Vec<v1::PreviewResource>,
+    /// The addresses of the `check` blocks and of their data sources.
+    #[prost(string, repeated, tag = "25")]
+    pub(crate) checks: Vec<String>,
     /// The resources that take over an existing object. The plan's id does not cover the search.
     #[prost(string, repeated, tag = "30")]
     adopted: Vec<String>,

@@ -105,6 +105,8 @@ pub struct Usage {
     pub writes_files: bool,
     /// The environment variables that commands and their scripts read, but do not set.
     pub shell_variables: BTreeSet<String>,
+    /// The addresses of the `check` blocks and of their data sources, each within its module.
+    pub checks: Vec<String>,
 }
 
 impl Usage {
@@ -112,7 +114,14 @@ impl Usage {
         let providers = config.provider_requirements().into_keys();
         let mut resources = (config.modules()).flat_map(|node| node.module.resources.values());
         let commands = commands(config).into_iter();
+        let checks = (config.modules()).flat_map(|node| node.module.checks.values());
         Self {
+            checks: checks
+                .flat_map(|check| {
+                    let data = check.data.iter().map(ToString::to_string);
+                    data.chain([format!("check.{}", check.name)])
+                })
+                .collect(),
             shell_variables: commands
                 .flat_map(|command| inherited_variables(&command.text, &command.environment))
                 .collect(),
@@ -221,6 +230,7 @@ mod tests {
                 providers: vec![provider.to_owned()],
                 writes_files: false,
                 shell_variables: BTreeSet::new(),
+                checks: Vec::new(),
             };
             usage.provider_variables()
         };

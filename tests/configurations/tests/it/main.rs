@@ -2,6 +2,7 @@
 
 mod audit;
 mod calls;
+mod checks;
 mod client;
 mod cluster;
 mod commands;

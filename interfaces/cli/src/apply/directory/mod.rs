@@ -3,6 +3,7 @@
 //! A block is deferred if its `count`, `for_each` or provider configuration depends on values that
 //! are known only after an apply.
 
+mod checks;
 mod compatible;
 pub(crate) mod edit;
 
@@ -96,7 +97,7 @@ pub(crate) async fn apply(
         applier
             .apply_deferred(&mut change.request, plan, source)
             .await?;
-        applier.conclude(&change.request).await
+        (applier.conclude(&change.request, &change.usage.checks)).await
     }
     .await;
     session.close().await;
@@ -124,7 +125,7 @@ pub(crate) async fn apply_stored(
         };
         let plan = applier.driver.until_current(attempt).await?;
         applier.apply_deferred(&mut request, plan, None).await?;
-        applier.conclude(&request).await
+        applier.conclude(&request, &[]).await
     }
     .await;
     session.close().await;
@@ -176,6 +177,7 @@ pub(crate) async fn apply_saved(
         providers: saved.providers.clone(),
         writes_files: saved.writes_files,
         shell_variables: Default::default(),
+        checks: saved.checks.clone(),
     };
     if flags.cleans_workdir(ctx) && settings.is_some_and(|it| !it.clean_workdir && !it.destroy) {
         let problem = "a saved plan contains its options; pass --clean-workdir to the plan too";
@@ -222,7 +224,7 @@ pub(crate) async fn apply_saved(
         let submitted = applier.submit_first(&mut request, &plan, source, &saved.other_names);
         submitted.await?.required()?;
         applier.apply_deferred(&mut request, plan, source).await?;
-        applier.conclude(&request).await
+        applier.conclude(&request, &usage.checks).await
     }
     .await;
     session.close().await;
@@ -327,13 +329,20 @@ impl<'a> Applier<'a> {
         }
     }
 
-    async fn conclude(&self, request: &ConfigurationRequest) -> Outcome {
-        // Evaluating the outputs again takes a storage read for each attribute that they use.
-        let is_done = self.ctx.compatible.is_none() && self.has_all_outputs.load(Ordering::Relaxed);
-        if is_done || self.driver.wait_mode == WaitMode::UntilCommitted {
+    /// Reports the failures among the `checks`, the totals and the outputs of a finished apply.
+    async fn conclude(&self, request: &ConfigurationRequest, checks: &[String]) -> Outcome {
+        if self.driver.wait_mode == WaitMode::UntilCommitted {
             return Ok(());
         }
-        compatible::conclude(self.ctx, self.session, request, self.total.get()).await
+        let total = self.total.get();
+        if total.added + total.changed + total.destroyed > 0 {
+            Box::pin(checks::report(self.session, request, checks)).await?;
+        }
+        // Evaluating the outputs again takes a storage read for each attribute that they use.
+        if self.ctx.compatible.is_none() && self.has_all_outputs.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        compatible::conclude(self.ctx, self.session, request, total).await
     }
 
     /// Plans `change`, asks for confirmation, and applies the plan. Returns the plan that was

@@ -360,6 +360,7 @@ impl Change {
         saved.backend_precondition = self.precondition.to_json();
         saved.providers.clone_from(&self.usage.providers);
         saved.writes_files = self.usage.writes_files;
+        saved.checks.clone_from(&self.usage.checks);
         let settings = saved.header.configuration.as_mut();
         if let Some((settings, storable)) = settings.zip(self.storable_variables.clone()) {
             settings.variables = vec![storable.source];
