@@ -434,7 +434,10 @@ pub const ENGINE_COLUMNS: &[&str] = &["member", "address", "lease", "busy", "hos
 /// Formats an engine as a table row.
 pub fn engine_row(engine: &v1::Engine) -> Vec<String> {
     vec![
-        engine.member_id.to_string(),
+        match engine.member_id {
+            0 => "-".into(),
+            id => id.to_string(),
+        },
         engine.address.clone(),
         if engine.unreachable {
             "unreachable".into()

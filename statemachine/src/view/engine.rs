@@ -138,6 +138,19 @@ impl StateMachine {
         !self.state.is_live(host) && self.state.first_instance_on(host).is_some()
     }
 
+    /// Returns the hosts that have instances, but for which not even an expired engine is recorded.
+    /// Each member has one record, so a member that starts on another host replaces that record.
+    pub fn hosts_without_engine(&self) -> impl Iterator<Item = &Text> {
+        let index = &self.state.hosts;
+        let hosts = std::iter::successors(index.first(), |(host, _)| {
+            index.range((host.clone(), InstanceId(u64::MAX))..).next()
+        });
+        hosts.map(|(host, _)| host).filter(|host| {
+            let mut engines = self.state.engines.values();
+            !engines.any(|engine| engine.row.host == **host)
+        })
+    }
+
     /// Checks that an operator may declare `host` permanently lost.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
+use anneal_tests::{Anneal, Cluster, Credentials, Launch, MemberProcess, TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use crate::rest_service::{RestService, write_template};
@@ -101,6 +101,68 @@ fn restore_warns_about_certificates_and_revokes_them_on_request() {
     cluster.members[0].restart();
     cluster.add(&[]);
     cluster.wait_for_voters(2);
+}
+
+/// Restores a backup of `cluster` into a new member with another address and the given `flags`.
+fn restore_beside(cluster: &Cluster, restore_flags: &[&str], flags: &[&str]) -> MemberProcess {
+    cluster.anneal().ok(&["cluster", "backup", "backup"]);
+    let restore = ["cluster", "restore", "backup", "--data-dir", "copy"];
+    cluster.anneal().ok(&[&restore, restore_flags].concat());
+    MemberProcess::start(Launch::new(cluster.dir().join("copy")).with_flags(flags))
+}
+
+fn assert_resumes_only_after_stop(old: &mut Cluster, restored: &Anneal, expected_error: &str) {
+    eventually("the resume is refused", TEST_TIMEOUT, || {
+        let refused = restored.run(&["cluster", "resume"]);
+        assert_ne!(refused.code, 0, "{refused:?}");
+        let is_expected = refused.err.contains(expected_error);
+        is_expected.then_some(()).ok_or(refused.err)
+    });
+    old.members[0].kill();
+    restored.ok(&["cluster", "resume"]);
+}
+
+#[test]
+fn copy_without_tls_does_not_resume_beside_a_cluster_with_tls() {
+    let mut old = Cluster::start_secure(Vec::new(), 1, &[]);
+    let key = old.credentials().expect("a key").encryption_key_file();
+    let key = ["--encryption-key-file", key.as_str()];
+    let copy = restore_beside(&old, &key, &key);
+    let restored = Anneal::against(copy.address(), old.dir());
+    assert_resumes_only_after_stop(&mut old, &restored, "answers with TLS");
+}
+
+#[test]
+fn copy_with_tls_does_not_resume_beside_a_cluster_without_tls() {
+    let mut old = Cluster::start(1, &[]);
+    let credentials = Credentials::generate(&old.dir().join("tls"), vec!["127.0.0.1".to_owned()]);
+    let flags = credentials.flags();
+    let copy = restore_beside(&old, &[], &Vec::from_iter(flags.iter().map(String::as_str)));
+    let restored = Anneal::against(copy.address(), old.dir());
+    let restored = restored.with_variables(credentials.variables());
+    assert_resumes_only_after_stop(&mut old, &restored, "is still running");
+}
+
+#[test]
+fn lost_host_is_listed_after_a_restore_on_another_host() {
+    let old = Cluster::start(1, &["--host-id", "lost"]);
+    let file = json!({"type": "Anneal::File", "properties": {"path": old.dir().join("page")}});
+    let template = write_template(&old, "shop", &json!({"page": file}));
+    old.anneal().ok(&["up", "shop", "-f", &template]);
+    let copy = restore_beside(&old, &[], &["--host-id", "new"]);
+    let restored = Anneal::against(copy.address(), old.dir());
+    let wait_for_hosts = |expected: &[&str]| {
+        eventually("the hosts are listed", TEST_TIMEOUT, || {
+            let listed = restored.run(&["engine", "list"]).out;
+            let hosts = listed.lines().skip(1);
+            let hosts = hosts.filter_map(|line| line.split_whitespace().last());
+            let is_expected = hosts.eq(expected.iter().copied());
+            is_expected.then_some(()).ok_or(listed)
+        });
+    };
+    wait_for_hosts(&["new", "lost"]);
+    restored.ok(&["engine", "forget", "lost"]);
+    wait_for_hosts(&["new"]);
 }
 
 #[test]

@@ -12,7 +12,10 @@ use anneal_statemachine::{
 };
 use anneal_store::{
     cluster_id,
-    network::identify::find_member_with_leader,
+    network::{
+        Channels,
+        identify::{find_member_with_leader, find_tls_server},
+    },
     replica::{
         MemberView, MembershipError, ProposeError, RaiseError, ReadError, Role, blocking_members,
     },
@@ -267,6 +270,12 @@ impl Cluster for Api {
                     || membership.get_node(&view.engine.member).is_some()
                     || state.is_host_lost(&view.row.host)
             };
+            // A restored member reuses a member id, and so replaces the engine of a lost host.
+            let hosts = state.hosts_without_engine().map(|host| v1::Engine {
+                host_id: host.to_string(),
+                lease: LeaseState::Expired.as_str().to_owned(),
+                ..v1::Engine::default()
+            });
             state
                 .engines()
                 .filter(is_relevant)
@@ -285,6 +294,7 @@ impl Cluster for Api {
                     unreachable: view.row.lease != LeaseState::Expired
                         && unreachable.contains(&view.engine.member),
                 })
+                .chain(hosts)
                 .collect()
         });
         Ok(Response::new(v1::EnginesReply { engines }))
@@ -476,23 +486,37 @@ impl Api {
         let Some(before) = cluster_id::predecessor_id(own) else {
             return Ok(());
         };
-        let addresses = self.previous_addresses.iter().cloned();
-        match find_member_with_leader(self.replica.channels(), before, addresses).await {
-            Some(address) => {
-                let text = format!(
-                    "the cluster from which this cluster was restored is still running: \
-                     {address} is reachable and has a leader. Both clusters would manage the \
-                     same resources. Stop all members of the old cluster first, or leave \
-                     this cluster paused"
-                );
-                Err(status(
-                    Code::FailedPrecondition,
-                    "cluster_before_works",
-                    &text,
-                ))
-            }
-            None => Ok(()),
+        let addresses = || self.previous_addresses.iter().cloned();
+        let refuse = |text: String| {
+            Err(status(
+                Code::FailedPrecondition,
+                "cluster_before_works",
+                &text,
+            ))
+        };
+        let mut running =
+            find_member_with_leader(self.replica.channels(), before, addresses()).await;
+        if running.is_none() && self.has_tls {
+            running = find_member_with_leader(&Channels::new(None), before, addresses()).await;
         }
+        if let Some(address) = running {
+            return refuse(format!(
+                "the cluster from which this cluster was restored is still running: {address} is \
+                 reachable and has a leader. Both clusters would manage the same resources. Stop \
+                 all members of the old cluster first, or leave this cluster paused"
+            ));
+        }
+        if !self.has_tls
+            && let Some(address) = find_tls_server(addresses()).await
+        {
+            return refuse(format!(
+                "the cluster from which this cluster was restored may still be running: the \
+                 address {address} of its member answers with TLS, but this member has no TLS \
+                 settings. Stop all members of the old cluster first, or restart this member with \
+                 the old cluster's TLS settings"
+            ));
+        }
+        Ok(())
     }
 
     /// Pauses or resumes the whole cluster.
