@@ -247,9 +247,7 @@ fn checks(printer: &mut Printer, plan: &PlannedChanges) {
         }
         let status = match check.status() {
             CheckStatus::Pass => "passed",
-            CheckStatus::Unknown if check.kind == CheckKind::Check => {
-                "will be checked by the next plan"
-            }
+            CheckStatus::Unknown if check.kind == CheckKind::Check => "will be checked after apply",
             CheckStatus::Unknown => "will be checked during apply",
             CheckStatus::Fail => "failed",
             CheckStatus::Error => "the condition could not be evaluated",

@@ -218,7 +218,7 @@ fn every_action_is_explained_and_counted() {
 }
 
 #[test]
-fn undecided_check_block_is_left_to_the_next_plan() {
+fn undecided_check_block_is_left_until_after_the_apply() {
     let check = |kind, address: &str| CheckResult {
         kind,
         address: address.into(),
@@ -238,7 +238,7 @@ fn undecided_check_block_is_left_to_the_next_plan() {
     };
     let text = text_with(&plan, Options::default());
     assert!(text.contains("x_server.a: will be checked during apply"));
-    assert!(text.contains("check.up: will be checked by the next plan"));
+    assert!(text.contains("check.up: will be checked after apply"));
 }
 
 #[test]
