@@ -70,7 +70,8 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("host_not_found", "The host is unknown."),
     ("host_unreachable", "The resource's host is unreachable: no cluster member on that host \
         responds."),
-    ("disk_full", "The leader's disk is nearly full, so only deletions are accepted."),
+    ("disk_full", "The disk of the leader, or of the host that plans the stack, is nearly full. \
+        Deletions are still accepted."),
     ("internal", "The member failed because of a bug or a storage error."),
     ("invalid_argument", "A field of the request is invalid."),
     ("invalid_template", "The template, environment or parameters have problems, which the error lists."),
