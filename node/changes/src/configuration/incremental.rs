@@ -277,6 +277,9 @@ fn head(difference: &Difference) -> Result<Option<Head>, SubmitError> {
 fn normalized(difference: &Difference) -> (Difference, BTreeSet<(String, BTreeSet<String>)>) {
     let mut difference = difference.clone();
     difference.head = None;
+    // This copy of the plan masks even short secrets, which unrelated values contain by chance, and
+    // only a full plan knows those of the skipped parts. The plan's text is compared instead.
+    difference.record = None;
     difference.set.sort_by(|a, b| a.name.cmp(&b.name));
     let steps = match &mut difference.consent {
         Consent::Actions(actions) => std::mem::take(&mut actions.order),

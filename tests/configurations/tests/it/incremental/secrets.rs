@@ -60,3 +60,13 @@ output "copy" { value = terraform_data.second.output }"#;
     let plan = project.ok(&["plan"]).out;
     assert!(!plan.contains("hunter2"), "{plan}");
 }
+
+#[test]
+fn text_that_equals_a_short_secret_of_a_skipped_module_is_no_mismatch() {
+    let part = r#"resource "terraform_data" "store" { input = sensitive("orders") }"#;
+    let project = verified_with(r#"module "only" { source = "./part" }"#, part);
+    let queue = r#"resource "terraform_data" "queue" { input = "orders-1" }"#;
+    project.write("queue.tf", queue);
+    project.apply();
+    assert_eq!(last_omitted(&project), 1);
+}
