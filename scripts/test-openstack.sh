@@ -3,7 +3,8 @@
 # Admin-only resource types are tested if OS_ADMIN_CLOUD names admin credentials for that cloud.
 #
 # Also compares the fake OpenStack with the real services, if an openrc file is sourced and the
-# users `demo` and `admin` have the password `secret`, as is usual in a test cloud.
+# users `demo` and `admin` have the password `secret`, as is usual in a test cloud. `demo` must
+# have no role other than `member`.
 #
 # Usage: test-openstack.sh [FILTER]
 set -uo pipefail

@@ -163,6 +163,20 @@ SUBNETS = [
 ]
 
 PORTS = [
+    # Neutron gives a port an address from any subnet that has room, so the small one is filled first.
+    req(
+        "port_full_1",
+        "POST",
+        "/ports",
+        {
+            "port": {
+                "network_id": "{net.id}",
+                "name": "cmp-f",
+                "fixed_ips": [{"subnet_id": "{sub_small.id}"}, {"subnet_id": "{sub_small.id}"}],
+            }
+        },
+    ),
+    req("port_full_2", "POST", "/ports", {"port": {"network_id": "{net.id}", "fixed_ips": [{"subnet_id": "{sub_small.id}"}]}}),
     req("port", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-port"}}),
     req("port_admin", "GET", "/ports/{port.id}", user="admin"),
     req(
@@ -189,19 +203,6 @@ PORTS = [
         {"port": {"network_id": "{net.id}", "fixed_ips": [{"subnet_id": "{sub.id}", "ip_address": "10.7.0.50"}]}},
     ),
     req("port_subnet_missing", "POST", "/ports", {"port": {"network_id": "{net.id}", "fixed_ips": [{"subnet_id": MISSING_ID}]}}),
-    req(
-        "port_full_1",
-        "POST",
-        "/ports",
-        {
-            "port": {
-                "network_id": "{net.id}",
-                "name": "cmp-f",
-                "fixed_ips": [{"subnet_id": "{sub_small.id}"}, {"subnet_id": "{sub_small.id}"}],
-            }
-        },
-    ),
-    req("port_full_2", "POST", "/ports", {"port": {"network_id": "{net.id}", "fixed_ips": [{"subnet_id": "{sub_small.id}"}]}}),
     req("port_no_ip", "POST", "/ports", {"port": {"network_id": "{net.id}", "name": "cmp-no-ip", "fixed_ips": []}}),
     req("port_mac_taken", "POST", "/ports", {"port": {"network_id": "{net.id}", "mac_address": "{port.mac_address}"}}),
     req("port_bad_mac", "POST", "/ports", {"port": {"network_id": "{net.id}", "mac_address": "zz"}}),

@@ -157,7 +157,7 @@ TRUNKS = [
     *deletion(network, "scope", "/address-scopes"),
     network("wide", "POST", "/networks", {"network": {"name": "cmp-wide"}}),
     *lifecycle(network, "segment", "/segments", "segment", {"network_id": "{wide.id}", "network_type": "vlan", "physical_network": "physnet1", "name": "s"}, {"name": "t"}),
-    network("segment_list", "GET", "/segments?network_id={wide.id}"),
+    network("segment_list", "GET", "/segments?network_id={wide.id}&sort_key=network_type&sort_dir=asc"),
     *deletion(network, "segment", "/segments"),
     *deletion(network, "wide", "/networks"),
     network("quota", "GET", "/quotas/{project.demo}"),
