@@ -35,11 +35,12 @@ run() {
   fi
 }
 
-# Removes what depends on timing or on the machine, a note about the client's extra member, and the
-# shell's report of the killed job.
+# Removes what depends on timing or on the machine, the lines about the client's extra member, and
+# the shell's report of the killed job.
 normalize() {
   sed -E -e '/^([0-9]{4}-[0-9]{2}-[0-9]{2}T|[0-9]+ of [0-9]+ settled|note: refreshing)/d' \
-    -e '/^note: this plan creates stack .* on the cluster at 127.0.0.1:7400/d; /: line [0-9]+: +[0-9]+ Killed/d' \
+    -e '/^(Using|note: this plan creates stack .* on) the cluster at 127.0.0.1:7400/d' \
+    -e '/: line [0-9]+: +[0-9]+ Killed/d' \
     -e 's/^([0-9]+ +127\.0\.0\.1:[0-9]+) .*/\1/; s/[0-9a-f]{32}/ID/g; s/ +/ /g; s/ $//' "$1"
 }
 
