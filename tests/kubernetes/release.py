@@ -98,7 +98,9 @@ class Release:
         self.kubelet.held.update(names)
         for name in names:
             self.kubelet.pods[name].crash()
-        run(*KUBECTL, "delete", "pod", *names)
+        # kubectl waits for each name to disappear, and may miss that before a replacement takes the name.
+        run(*KUBECTL, "delete", "pod", "--wait=false", *names)
+        eventually(f"{names} have stopped", lambda: self.kubelet.pods.keys().isdisjoint(names))
 
     def resume(self, *names: str) -> None:
         self.kubelet.held.difference_update(names)
