@@ -6,7 +6,7 @@ use std::{fs, os::unix::fs::symlink, path::Path};
 use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 
-use crate::rest_service::{RestService, template, write_template};
+use crate::rest_service::{Hold, RestService, template, write_template};
 
 fn up(cluster: &Cluster, stack: &str, resources: Value) {
     let file = write_template(cluster, stack, &resources);
@@ -104,6 +104,53 @@ fn adopt_does_not_overwrite_the_url_of_a_live_stack() {
     up(&cluster, "owner", page("first"));
     assert_create_rejected(&cluster, "second", page("second"), "of stack owner");
     assert_eq!(service.names(), ["first"]);
+}
+
+#[test]
+fn create_that_reuses_the_id_of_a_running_deletion_ends_with_its_object() {
+    let cluster = Cluster::start(1, &[]);
+    let anneal = cluster.anneal();
+    // The PUT refuses to replace an object, and the POST replaces the object with its id.
+    let put = json!({"create": {"method": "PUT"}, "read": {}, "delete": {}});
+    let post = json!({"create": {}});
+    let unreadable = json!({"read": null});
+    for (case, hold, path, requests) in [
+        ("put", Hold::Response, "pages/home", put),
+        ("post", Hold::Request, "pages", post),
+        ("unreadable", Hold::Request, "pages", unreadable),
+    ] {
+        let service = RestService::start();
+        let page = |name: &str| {
+            let mut properties = requests.clone();
+            properties["body"] = json!({"name": name, "id": 7});
+            json!({"page": service.resource(path, name, properties)})
+        };
+        let (old, new) = (format!("old-{case}"), format!("new-{case}"));
+        up(&cluster, &old, page("old"));
+        service.hold_deletes(hold);
+        anneal.ok(&["stack", "delete", &old]);
+        eventually("the deletion is held", TEST_TIMEOUT, || {
+            let is_due = hold == Hold::Request || service.names().is_empty();
+            (is_due && service.is_holding_a_delete())
+                .then_some(())
+                .ok_or_else(|| case.to_owned())
+        });
+        let file = write_template(&cluster, &new, &page("new"));
+        anneal.ok(&["stack", "create", &new, "-f", &file]);
+        eventually("the create has an effect", TEST_TIMEOUT, || {
+            (service.names() == ["new"])
+                .then_some(())
+                .ok_or_else(|| case.to_owned())
+        });
+        service.hold_deletes(Hold::Nothing);
+        eventually("the stack converges", TEST_TIMEOUT, || {
+            let events = anneal.ok(&["stack", "events", &new]).out;
+            events.contains("converged").then_some(()).ok_or(events)
+        });
+        assert_eq!(service.names(), ["new"], "{case}");
+        delete(&cluster, &new);
+        assert!(service.names().is_empty(), "{case}");
+    }
 }
 
 #[test]

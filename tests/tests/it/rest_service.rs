@@ -9,12 +9,14 @@ use std::{
 use anneal_tests::Cluster;
 use axum::{
     Router,
-    extract::State,
+    extract::{Request, State},
     http::{HeaderMap, Method, StatusCode, Uri},
+    middleware::{Next, from_fn_with_state},
+    response::Response,
     routing::any,
 };
 use serde_json::{Value, json};
-use tokio::{net::TcpListener, runtime::Runtime};
+use tokio::{net::TcpListener, runtime::Runtime, sync::watch};
 
 /// Objects by tenant (the `X-Tenant` header) and path.
 type Objects = Arc<Mutex<BTreeMap<(String, String), Value>>>;
@@ -28,12 +30,23 @@ struct FailedCreate {
     body: Option<Value>,
 }
 
+/// How the service delays DELETE requests.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Hold {
+    Nothing,
+    /// The deletion has no effect yet.
+    Request,
+    /// The object is gone, but the caller does not know yet.
+    Response,
+}
+
 /// Fake service that assigns ids starting at 1, separately for each collection and tenant. A POST
 /// with an explicit `id` overwrites that object.
 pub(crate) struct RestService {
     pub(crate) url: String,
     objects: Objects,
     failed_create: Arc<Mutex<FailedCreate>>,
+    hold: watch::Sender<Hold>,
     _runtime: Runtime,
 }
 
@@ -47,13 +60,24 @@ impl RestService {
         let router = Router::new().fallback(any(respond));
         let failed_create = Arc::default();
         let router = router.with_state((Arc::clone(&objects), Arc::clone(&failed_create)));
+        let hold = watch::Sender::new(Hold::Nothing);
+        let router = router.layer(from_fn_with_state(hold.clone(), delay_deletes));
         runtime.spawn(async { axum::serve(listener, router).await });
         Self {
             url,
             objects,
             failed_create,
+            hold,
             _runtime: runtime,
         }
+    }
+
+    pub(crate) fn hold_deletes(&self, hold: Hold) {
+        self.hold.send_replace(hold);
+    }
+
+    pub(crate) fn is_holding_a_delete(&self) -> bool {
+        !self.hold.is_closed()
     }
 
     /// Responds to the next POST with `status`, without executing the request.
@@ -113,6 +137,27 @@ impl RestService {
         all.retain(|_, value| !value.is_null());
         json!({"type": "Anneal::Http", "properties": properties})
     }
+}
+
+async fn delay_deletes(
+    State(hold): State<watch::Sender<Hold>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let is_delete = request.method() == Method::DELETE;
+    let pass = async |point| {
+        let mut hold = hold.subscribe();
+        let released = hold.wait_for(|now| *now != point).await;
+        released.expect("the sender is alive");
+    };
+    if is_delete {
+        pass(Hold::Request).await;
+    }
+    let response = next.run(request).await;
+    if is_delete {
+        pass(Hold::Response).await;
+    }
+    response
 }
 
 async fn respond(

@@ -228,6 +228,8 @@ impl Executor {
         failpoint::pass(Failpoint::CallEnded);
         scopes.after_call(&request, &response);
         let response =
+            super::reused_id::confirm(&self.replica, &ctx, &request, scopes, response).await;
+        let response =
             super::name_holder::identify(&self.replica, &request.snapshot.assignment, response);
         let elapsed = started_at.elapsed();
         let r#type = request.snapshot.assignment.type_name.to_string();

@@ -111,6 +111,10 @@ impl Scopes {
         self.own.scope.is_scoped() && !self.own.shared
     }
 
+    pub(super) fn is_shared(&self) -> bool {
+        self.own.shared
+    }
+
     pub(super) fn own(&self) -> IdScope {
         self.own.scope
     }

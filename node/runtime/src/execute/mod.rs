@@ -28,6 +28,7 @@ mod prior_state;
 mod progress;
 mod removed_command;
 pub(crate) mod request;
+mod reused_id;
 mod run;
 pub(crate) mod runs;
 mod servers;
