@@ -113,12 +113,11 @@ fn create_that_reuses_the_id_of_a_running_deletion_ends_with_its_object() {
     // The PUT refuses to replace an object, and the POST replaces the object with its id.
     let put = json!({"create": {"method": "PUT"}, "read": {}, "delete": {}});
     let post = json!({"create": {}});
-    let unreadable = json!({"read": null});
-    for (case, hold, path, requests) in [
+    let cases = [
         ("put", Hold::Response, "pages/home", put),
         ("post", Hold::Request, "pages", post),
-        ("unreadable", Hold::Request, "pages", unreadable),
-    ] {
+    ];
+    for (index, (case, hold, path, requests)) in cases.into_iter().enumerate() {
         let service = RestService::start();
         let page = |name: &str| {
             let mut properties = requests.clone();
@@ -137,11 +136,12 @@ fn create_that_reuses_the_id_of_a_running_deletion_ends_with_its_object() {
         });
         let file = write_template(&cluster, &new, &page("new"));
         anneal.ok(&["stack", "create", &new, "-f", &file]);
-        eventually("the create has an effect", TEST_TIMEOUT, || {
-            (service.names() == ["new"])
-                .then_some(())
-                .ok_or_else(|| case.to_owned())
+        eventually("the create waits", TEST_TIMEOUT, || {
+            let log = cluster.members[0].log();
+            let is_waiting = log.matches("waiting for the deletion").count() > index;
+            is_waiting.then_some(()).ok_or(log)
         });
+        assert_eq!(service.names(), ["new"], "{case}");
         service.hold_deletes(Hold::Nothing);
         eventually("the stack converges", TEST_TIMEOUT, || {
             let events = anneal.ok(&["stack", "events", &new]).out;

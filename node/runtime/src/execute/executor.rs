@@ -227,8 +227,14 @@ impl Executor {
         };
         failpoint::pass(Failpoint::CallEnded);
         scopes.after_call(&request, &response);
-        let response =
-            super::reused_id::confirm(&self.replica, &ctx, &request, scopes, response).await;
+        let confirming = super::reused_id::confirm(&self.replica, &ctx, &request, scopes, response);
+        let response = match confirming.await {
+            Ok(response) => response,
+            Err(repeated) => {
+                traced.end(&repeated);
+                return repeated;
+            }
+        };
         let response =
             super::name_holder::identify(&self.replica, &request.snapshot.assignment, response);
         let elapsed = started_at.elapsed();

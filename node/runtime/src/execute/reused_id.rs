@@ -8,24 +8,25 @@ use anneal_provider_core::{
     ActionKind, Aim, Applied, ApplyRequest, CallContext, Failure, FailureClass, Observed, Prior,
     ReadRequest,
 };
-use anneal_statemachine::{StateMachine, id::InstanceId, row::Action};
+use anneal_statemachine::{StateMachine, command::ActionResult, id::InstanceId, row::Action};
 use anneal_store::replica::Replica;
 
 use super::call::{ProviderOperation, ProviderResponse, query, wait_for_abort};
 use super::id_scope::Scopes;
+use super::outcome;
 use super::request::ProviderRequest;
 
 const UNCONFIRMED: &str = "another object with the same id was deleted during the create";
 
-/// Returns a failure if the new object may not have survived the deletion of its id's last holder.
-/// Otherwise, returns `response`.
+/// Returns the response to report. If the object may not have survived the deletion, returns the
+/// result that has the create repeated, which does not count as a failed attempt.
 pub(super) async fn confirm(
     replica: &Replica,
     ctx: &CallContext,
     request: &ProviderRequest,
     scopes: &Scopes,
     response: ProviderResponse,
-) -> ProviderResponse {
+) -> Result<ProviderResponse, ActionResult> {
     let (
         ProviderOperation::Apply(ApplyRequest::Create {
             type_name,
@@ -34,12 +35,12 @@ pub(super) async fn confirm(
         ProviderResponse::Applied(Ok(Applied::Done(object))),
     ) = (request.operation(), &response)
     else {
-        return response;
+        return Ok(response);
     };
     // If the id is a name, the state machine settles the dispute with probes.
     let traits = request.snapshot.traits;
     if !traits.can_probe || traits.id_is_name || scopes.is_shared() {
-        return response;
+        return Ok(response);
     }
     let instance = request.snapshot.assignment.instance;
     let holder = replica.read(|state| {
@@ -48,7 +49,7 @@ pub(super) async fn confirm(
     });
     match holder {
         Some(holder) if await_deletion(replica, ctx, holder).await => {}
-        _ => return response,
+        _ => return Ok(response),
     }
     let read = ReadRequest {
         type_name,
@@ -60,15 +61,17 @@ pub(super) async fn confirm(
         },
         aim: Some(Aim::new(ActionKind::Create, Some(properties))),
     };
-    let failure = match query(ctx, request.provider.read(ctx, read)).await {
-        Ok(Observed::Present(found)) if found.as_aimed => return response,
-        Ok(_) => Failure::nothing_done(FailureClass::Transient, UNCONFIRMED),
-        Err(failure) => Failure::unknown_outcome(
-            FailureClass::Transient,
-            format!("{UNCONFIRMED}, and the read failed: {failure}"),
-        ),
-    };
-    ProviderResponse::Applied(Err(failure))
+    match query(ctx, request.provider.read(ctx, read)).await {
+        Ok(Observed::Present(found)) if found.as_aimed => Ok(response),
+        Ok(_) => Err(outcome::declined(format!(
+            "{UNCONFIRMED}, so it is repeated"
+        ))),
+        Err(failure) => {
+            let message = format!("{UNCONFIRMED}, and the read failed: {failure}");
+            let failure = Failure::unknown_outcome(FailureClass::Transient, message);
+            Ok(ProviderResponse::Applied(Err(failure)))
+        }
+    }
 }
 
 fn is_being_deleted(state: &StateMachine, id: InstanceId) -> bool {
@@ -78,16 +81,23 @@ fn is_being_deleted(state: &StateMachine, id: InstanceId) -> bool {
 
 /// Returns whether the running deletion of `holder` succeeds before the call must stop.
 async fn await_deletion(replica: &Replica, ctx: &CallContext, holder: InstanceId) -> bool {
+    anneal_telemetry::info!(
+        instance = ctx.instance_id,
+        %holder,
+        "waiting for the deletion of an object with the same id"
+    );
     let mut applied = replica.applied();
     let ended = async {
         while replica.read(|state| is_being_deleted(state, holder))
             && applied.changed().await.is_ok()
         {}
     };
+    ctx.report_waiting(true);
     tokio::select! {
         () = ended => {}
         () = ctx.cancel.cancelled() => {}
         _ = wait_for_abort(ctx) => {}
     }
+    ctx.report_waiting(false);
     replica.read(|state| state.instance(holder).is_none())
 }
