@@ -555,7 +555,7 @@ def test_secret_key_of_a_result_stays_hidden(anneal_member: Any) -> None:
 
     assert run(block) == ["+bob"]
     stack = StackClient(anneal_member.cluster, "job")
-    assert "swordfish" not in repr(stack.load())
+    assert "swordfish" not in repr((stack.load(), stack.resource("owners()")))
     assert stack.attributes("owners()")["swordfish"] == "ann"
     assert run(block) == []
 

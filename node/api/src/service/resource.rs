@@ -444,7 +444,7 @@ impl ResourceSnapshot {
             }
         }
         if let Some(current) = self.current.filter(|_| !detail.show_secrets) {
-            self.mask_quoted(replica, rows, current)?;
+            self.mask_quoted(replica, rows, registry, current)?;
         }
         Ok(self.resource)
     }

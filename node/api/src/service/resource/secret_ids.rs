@@ -2,7 +2,7 @@
 
 use anneal_changes::submission::values::{has_hidden_parameters, is_secret_by_type};
 use anneal_mask::{MASK, SecretSet, is_masked_in_plan};
-use anneal_provider_core::{Registry, scrub, shown_id};
+use anneal_provider_core::{Registry, is_hosted, scrub, shown_id};
 use anneal_resource::quoted;
 use anneal_statemachine::{id::InstanceId, row::AttributeRow};
 use anneal_store::replica::{Replica, Rows};
@@ -17,11 +17,13 @@ impl ResourceSnapshot {
             .get_or_insert_with(|| has_hidden_parameters(replica, stack))
     }
 
-    /// Masks the secrets that the public id and attributes quote, as an operator's plan does.
+    /// Masks the secrets that the public id and attributes quote, as an operator's plan does. A
+    /// short secret is masked too if it has become the name of an attribute.
     pub(super) fn mask_quoted(
         &mut self,
         replica: &Replica,
         rows: &Rows<'_>,
+        registry: &Registry,
         current: InstanceId,
     ) -> std::io::Result<()> {
         if !replica.read(|state| {
@@ -32,7 +34,18 @@ impl ResourceSnapshot {
             return Ok(());
         }
         let secrets = quoted::load(rows, current)?.into_iter();
-        let secrets = SecretSet::from_iter(secrets.filter(|it| is_masked_in_plan(it, false)));
+        let type_name = self.type_name.as_deref().unwrap_or_default();
+        let schema = registry.schema(type_name);
+        // Only the keys of a result become attributes that no schema declares.
+        let is_key = |secret: &str| {
+            !is_hosted(type_name)
+                && schema
+                    .as_ref()
+                    .is_none_or(|it| it.attribute(secret).is_none())
+                && self.resource.attributes.iter().any(|it| it.name == secret)
+        };
+        let secrets = secrets.filter(|it| is_masked_in_plan(it, false) || is_key(it));
+        let secrets = SecretSet::from_iter(secrets);
         scrub::text(&secrets, &mut self.resource.physical_id);
         for attribute in self
             .resource
