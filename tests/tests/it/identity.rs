@@ -114,7 +114,8 @@ fn create_that_reuses_the_id_of_a_running_deletion_ends_with_its_object() {
     let put = json!({"create": {"method": "PUT"}, "read": {}, "delete": {}});
     let post = json!({"create": {}});
     let cases = [
-        ("put", Hold::Response, "pages/home", put),
+        ("put", Hold::Response, "pages/home", put.clone()),
+        ("edited", Hold::Response, "pages/home", put),
         ("post", Hold::Request, "pages", post),
     ];
     for (index, (case, hold, path, requests)) in cases.into_iter().enumerate() {
@@ -142,12 +143,17 @@ fn create_that_reuses_the_id_of_a_running_deletion_ends_with_its_object() {
             is_waiting.then_some(()).ok_or(log)
         });
         assert_eq!(service.names(), ["new"], "{case}");
+        // A service may store another value than it was given.
+        let name = if case == "edited" { "NEW" } else { "new" };
+        if case == "edited" {
+            service.edit("/pages/home", |page| page["name"] = name.into());
+        }
         service.hold_deletes(Hold::Nothing);
         eventually("the stack converges", TEST_TIMEOUT, || {
             let events = anneal.ok(&["stack", "events", &new]).out;
             events.contains("converged").then_some(()).ok_or(events)
         });
-        assert_eq!(service.names(), ["new"], "{case}");
+        assert_eq!(service.names(), [name], "{case}");
         delete(&cluster, &new);
         assert!(service.names().is_empty(), "{case}");
     }

@@ -18,7 +18,7 @@ use super::request::ProviderRequest;
 
 const UNCONFIRMED: &str = "another object with the same id was deleted during the create";
 
-/// Returns the response to report. If the object may not have survived the deletion, returns the
+/// Returns the response to report. If the deletion has removed the new object, returns the
 /// result that has the create repeated, which does not count as a failed attempt.
 pub(super) async fn confirm(
     replica: &Replica,
@@ -62,8 +62,9 @@ pub(super) async fn confirm(
         aim: Some(Aim::new(ActionKind::Create, Some(properties))),
     };
     match query(ctx, request.provider.read(ctx, read)).await {
-        Ok(Observed::Present(found)) if found.as_aimed => Ok(response),
-        Ok(_) => Err(outcome::declined(format!(
+        // The old object is gone, so this one is new, even if it differs from the declaration.
+        Ok(Observed::Present(_)) => Ok(response),
+        Ok(Observed::Absent { .. }) => Err(outcome::declined(format!(
             "{UNCONFIRMED}, so it is repeated"
         ))),
         Err(failure) => {
