@@ -19,6 +19,7 @@ use futures_util::future::try_join_all;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::task::spawn_blocking;
 
+pub(crate) use self::unfit::UNFIT_HOME_AFTER;
 use self::unfit::UnfitHomes;
 use super::candidate::eligible_engines;
 use crate::lease::service::hosting_member;

@@ -37,6 +37,7 @@ use super::preflight::{self, ActionSnapshot, ChunkProgress, DeclineReason};
 use super::progress::{CallProgress, WaitTracker};
 use super::request::{PreparedAction, ProviderEnv, ProviderRequest};
 use super::traced::TracedAction;
+use super::unprepared::UnpreparedStacks;
 use super::{cascade, handover, host_files, outcome, runs, servers, takeover};
 use crate::lease::Engine;
 use crate::lease::clock::BootTimeExt;
@@ -49,6 +50,7 @@ pub(super) struct Executor {
     definitions: Mutex<DefinitionCache>,
     compliance: ComplianceCache,
     running: Mutex<BTreeMap<InstanceId, RunningCall>>,
+    unprepared: Mutex<UnpreparedStacks>,
     pub(super) has_results: Notify,
 }
 
@@ -79,6 +81,7 @@ impl Executor {
             definitions: Mutex::default(),
             compliance: ComplianceCache::default(),
             running: Mutex::default(),
+            unprepared: Mutex::default(),
             has_results: Notify::new(),
         }
     }
@@ -139,7 +142,8 @@ impl Executor {
                 return;
             }
             if let Err(reason) = prepared {
-                self.report(&action, outcome::declined(reason), ReportedScope::default());
+                let result = lock(&self.unprepared).failed(stack, reason, Instant::now());
+                self.report(&action, result, ReportedScope::default());
                 continue;
             }
             if preflight::has_waited_too_long(&action.assignment, started_at.elapsed()) {

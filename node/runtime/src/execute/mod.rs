@@ -35,6 +35,7 @@ mod servers;
 mod signals;
 mod takeover;
 mod traced;
+mod unprepared;
 
 use std::sync::Arc;
 

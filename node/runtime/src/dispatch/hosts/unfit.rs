@@ -9,7 +9,7 @@ use anneal_statemachine::id::{StackId, Text};
 /// A home is unfit once it has declined a stack's actions this often, and for this long, while the
 /// stack made no progress. The usual causes of a decline, such as a changed dependency, pass at once.
 const MIN_DECLINES: u32 = 5;
-const MIN_DURATION: Duration = Duration::from_secs(10);
+pub(crate) const UNFIT_HOME_AFTER: Duration = Duration::from_secs(10);
 
 /// How long a stack avoids an unfit host. Only another attempt shows whether the host has recovered.
 const AVOIDANCE: Duration = Duration::from_mins(10);
@@ -33,7 +33,7 @@ impl UnfitHomes {
         let earlier = self.declines.remove(&stack).filter(|it| it.host == *host);
         let (count, since) = earlier.map_or((1, now), |it| (it.count + 1, it.since));
         let host = host.clone();
-        if count >= MIN_DECLINES && now.duration_since(since) >= MIN_DURATION {
+        if count >= MIN_DECLINES && now.duration_since(since) >= UNFIT_HOME_AFTER {
             self.avoided_until.insert((stack, host), now + AVOIDANCE);
         } else {
             self.declines.insert(stack, Declines { host, count, since });

@@ -52,13 +52,6 @@ fn host_of(cluster: &Cluster, directory: &Path) -> usize {
         .unwrap()
 }
 
-/// Drains or undrains every member, so that no host can take the stack's work.
-fn on_all_members(cluster: &Cluster, verb: &str) {
-    for member in &cluster.members {
-        cluster.anneal().ok(&["cluster", verb, member.address()]);
-    }
-}
-
 /// Runs `anneal apply`, and returns the working directory in which the root module was planned.
 fn apply(cluster: &Cluster) -> PathBuf {
     cluster.anneal().ok(&["apply", "--yes"]);
@@ -186,33 +179,60 @@ fn files_follow_the_stack_to_another_host_and_back() {
 #[test]
 fn committed_destroy_runs_its_provisioner_on_another_host() {
     let (mut cluster, home) = at_home_on_follower();
-    on_all_members(&cluster, "drain");
+    on_members(&cluster, "drain", &[0, 1, 2]);
     cluster.project.write("note.txt", "two\n");
     cluster.submit("destroy");
     cluster.members[home].kill();
     assert!(!cluster.project.path("../farewell").exists());
-    on_all_members(&cluster, "undrain");
+    on_members(&cluster, "undrain", &[0, 1, 2]);
     cluster.wait_until_idle();
     assert_eq!(cluster.project.read("../farewell"), "two\n");
 }
 
-#[test]
-fn stack_leaves_a_home_that_cannot_write_its_directory() {
-    let (cluster, home) = at_home_on_follower();
-    let on_members = |verb, offsets: [usize; MEMBERS]| {
-        for offset in offsets {
-            let address = cluster.members[(home + offset) % MEMBERS].address();
-            cluster.anneal().ok(&["cluster", verb, address]);
-        }
-    };
+/// Submits a destroy that no host accepts, and puts a file in place of the home's directories.
+/// Returns the path of that file.
+fn destroy_with_broken_home(cluster: &Cluster, home: usize) -> PathBuf {
     // In this order, no other host ever accepts work while the home does not.
-    on_members("drain", [2, 1, 0]);
+    on_members(cluster, "drain", &[home + 2, home + 1, home]);
     cluster.project.write("note.txt", "two\n");
     cluster.submit("destroy");
     let top = (cluster.project).path(&format!("../host-{home}/configurations"));
     fs::rename(&top, top.with_extension("away")).unwrap();
     fs::write(&top, "").unwrap();
-    on_members("undrain", [0, 1, 2]);
+    top
+}
+
+fn on_members(cluster: &Cluster, verb: &str, members: &[usize]) {
+    for member in members {
+        let address = cluster.members[member % MEMBERS].address();
+        cluster.anneal().ok(&["cluster", verb, address]);
+    }
+}
+
+#[test]
+fn stack_leaves_a_home_that_cannot_write_its_directory() {
+    let (cluster, home) = at_home_on_follower();
+    destroy_with_broken_home(&cluster, home);
+    on_members(&cluster, "undrain", &[home, home + 1, home + 2]);
+    cluster.wait_until_idle();
+    assert_eq!(cluster.project.read("../farewell"), "two\n");
+}
+
+#[test]
+fn stack_that_no_host_can_take_explains_why_and_resumes_after_a_repair() {
+    let (cluster, home) = at_home_on_follower();
+    let top = destroy_with_broken_home(&cluster, home);
+    on_members(&cluster, "undrain", &[home]);
+    let stack = cluster.wait_for(["stack", "list"], |stacks| {
+        Some(stacks.first()?["name"].as_str()?.to_owned())
+    });
+    eventually("the cause is shown", TEST_TIMEOUT, || {
+        let shown = cluster.anneal().run(&["stack", "explain", &stack]).out;
+        let has_cause = shown.contains("cannot update the stack's working directory");
+        has_cause.then_some(()).ok_or(shown)
+    });
+    fs::remove_file(&top).unwrap();
+    fs::rename(top.with_extension("away"), &top).unwrap();
     cluster.wait_until_idle();
     assert_eq!(cluster.project.read("../farewell"), "two\n");
 }
@@ -271,11 +291,11 @@ fn directory_is_kept_if_an_unfinished_destroy_is_abandoned_while_its_host_is_dow
     let (mut cluster, home) = at_home_on_follower();
     let abandoned = without_log(directory(&cluster));
     let anneal = cluster.anneal();
-    on_all_members(&cluster, "drain");
+    on_members(&cluster, "drain", &[0, 1, 2]);
     cluster.submit("destroy");
     cluster.kill(home);
     anneal.ok(&["stack", "abandon", ROOT, "--wait"]);
-    on_all_members(&cluster, "undrain");
+    on_members(&cluster, "undrain", &[0, 1, 2]);
     cluster.restart(home);
     assert_kept_by_cleanup(&abandoned);
 }
