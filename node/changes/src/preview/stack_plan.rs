@@ -21,11 +21,13 @@ use super::{
     import_by_id::ImportedIds,
     observe::{DriftMonitor, Observations},
     pending::LiveState,
-    planned_change::PlannedChange,
+    planned_change::{PlannedChange, may_exist},
     planner::Planner,
 };
 
 const ON_HOLD_MESSAGE: &str = "on hold until an operator runs `anneal resource resolve`";
+const NOTHING_TO_DELETE: &str =
+    "its create failed and no object is recorded, so only the resource is removed";
 /// Maximum number of unreadable objects that a preview names in its warnings.
 const MAX_READ_WARNINGS: usize = 10;
 
@@ -86,6 +88,8 @@ pub(super) struct StoredResource {
     /// Whether the resource may need an action even if the submission does not change the resource.
     has_pending_work: bool,
     is_on_hold: bool,
+    /// Whether the resource has failed, and no instance of the resource has an object.
+    is_failed_create: bool,
 }
 
 impl<'a> Planner<'a> {
@@ -196,6 +200,7 @@ impl<'a> Planner<'a> {
             }
             let instances = self.instances(&resource.name);
             let reason = match self.policy(&resource.name).deletion {
+                _ if resource.is_failed_create => NOTHING_TO_DELETE,
                 DeletionPolicy::Retain => "the object is retained and will no longer be managed",
                 DeletionPolicy::Delete if resource.is_defined => "",
                 DeletionPolicy::Delete => "removed by an earlier revision, but not deleted yet",
@@ -315,5 +320,8 @@ fn describe(view: &ResourceView<'_>, type_name: &Text, has_deposed: bool) -> Sto
             || (view.policy).is_some_and(|policy| policy.always_update || policy.read_only),
         is_on_hold: view.phase == Some(Phase::OnHold)
             && row.is_some_and(|row| row.observed == ObservedState::Unknown),
+        is_failed_create: view.phase == Some(Phase::Failed)
+            && !has_deposed
+            && !row.is_some_and(may_exist),
     }
 }

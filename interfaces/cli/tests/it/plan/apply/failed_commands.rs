@@ -44,6 +44,19 @@ fn corrected_apply_replaces_the_leftover() {
 }
 
 #[test]
+fn destroy_plan_says_that_a_failed_create_recorded_no_object() {
+    const NO_OBJECT: &str = "no object is recorded";
+    let unread = Project::new(&SITE.replace("      read: test -d site\n", ""));
+    unread.run("apply shop.yaml --yes", 3);
+    let destroyed = unread.run("destroy shop.yaml --yes", 0);
+    assert_contains(&(destroyed.stdout + &destroyed.stderr), &[NO_OBJECT]);
+    assert!(unread.has("site") && !unread.has("deletions"));
+
+    let tainted = failed_project(SITE).run("plan shop.yaml --destroy", 0);
+    assert!(!tainted.stdout.contains(NO_OBJECT), "{}", tainted.stdout);
+}
+
+#[test]
 fn failed_deletion_is_the_stacks_reason_and_quotes_its_error() {
     let template = "
 resources:
