@@ -560,6 +560,18 @@ def test_secret_key_of_a_result_stays_hidden(anneal_member: Any) -> None:
     assert run(block) == []
 
 
+def test_short_secret_that_is_no_key_leaves_a_result_readable(anneal_member: Any) -> None:
+    @anneal.step(secret="token")
+    def owners(token: str) -> dict[str, str]:
+        return {"role": "administrator"}
+
+    def block() -> None:
+        enrol(owners("admin")["role"], "bob")
+
+    assert run(block) == ["+bob"]
+    assert "administrator" in repr(StackClient(anneal_member.cluster, "job").resource("owners()"))
+
+
 def test_caught_failure_does_not_repeat_rolled_back_run() -> None:
     @anneal.step
     def decline(member: str) -> None:

@@ -24,7 +24,7 @@ use anneal_statemachine::{
 use anneal_store::replica::{Replica, Rows};
 
 use self::last_action::last_action;
-pub(crate) use self::secret_ids::is_secret_id;
+pub(crate) use self::secret_ids::{is_result_key, is_secret_id};
 use super::{
     coded::{add_cause, coded, differences, resource_reason, set_failure},
     stack_action::{during_stack_action, inherited_action},

@@ -19,7 +19,7 @@ use crate::{
     service::{
         Api,
         coded::{explained_reason, resource_reason},
-        resource::is_secret_id,
+        resource::{is_result_key, is_secret_id},
     },
 };
 
@@ -63,14 +63,11 @@ impl Api {
         let redactor = LazyCell::new(|| self.redactor(stack, Disclosure::Redacted));
         for resource in resources {
             let has_secret = resource.attributes.iter().any(|attribute| attribute.hidden);
-            if !has_secret || disclosure.shows_derived() || is_hosted(&resource.r#type) {
+            if !has_secret || disclosure.shows_derived() {
                 continue;
             }
-            let schema = self.registry.schema(&resource.r#type);
             for v1::Attribute { name, .. } in &mut resource.attributes {
-                if schema
-                    .as_ref()
-                    .is_none_or(|schema| schema.attribute(name).is_none())
+                if is_result_key(&self.registry, &resource.r#type, name)
                     && let Some(redactor) = &*redactor
                 {
                     redactor.text(name);

@@ -35,14 +35,9 @@ impl ResourceSnapshot {
         }
         let secrets = quoted::load(rows, current)?.into_iter();
         let type_name = self.type_name.as_deref().unwrap_or_default();
-        let schema = registry.schema(type_name);
-        // Only the keys of a result become attributes that no schema declares.
         let is_key = |secret: &str| {
-            !is_hosted(type_name)
-                && schema
-                    .as_ref()
-                    .is_none_or(|it| it.attribute(secret).is_none())
-                && self.resource.attributes.iter().any(|it| it.name == secret)
+            self.resource.attributes.iter().any(|it| it.name == secret)
+                && is_result_key(registry, type_name, secret)
         };
         let secrets = secrets.filter(|it| is_masked_in_plan(it, false) || is_key(it));
         let secrets = SecretSet::from_iter(secrets);
@@ -98,6 +93,13 @@ impl ResourceSnapshot {
         }
         Ok(())
     }
+}
+
+/// Whether an attribute's name is a key of a result, and so may be a secret. Only such keys become
+/// attributes that no schema declares.
+pub(crate) fn is_result_key(registry: &Registry, type_name: &str, attribute: &str) -> bool {
+    !is_hosted(type_name)
+        && (registry.schema(type_name)).is_none_or(|schema| schema.attribute(attribute).is_none())
 }
 
 /// Whether the provider marked the instance's physical id as sensitive.
