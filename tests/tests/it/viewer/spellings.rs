@@ -106,6 +106,9 @@ async fn no_output_shows_a_spelling_of_a_secret() {
         ("viewer", &fixture.cli_with(&fixture.viewer)),
     ] {
         // An operator's outputs are never searched for secrets.
+        if role == "viewer" {
+            check("viewer: output", &cli.ok(&["output", "app"]).out);
+        }
         let has_results = |command: &&String| {
             ["stack show", "stack outputs"]
                 .iter()
