@@ -19,7 +19,6 @@ use futures_util::future::try_join_all;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::task::spawn_blocking;
 
-pub(crate) use self::unfit::UNFIT_HOME_AFTER;
 use self::unfit::UnfitHomes;
 use super::candidate::eligible_engines;
 use crate::lease::service::hosting_member;
@@ -76,16 +75,23 @@ fn record_declines(replica: &Replica, events: &[Event], unfit: &mut UnfitHomes) 
         let (Some(stack), Some((resource, _))) = (event.stack, &event.resource) else {
             continue;
         };
-        if event.kind != EventKind::Declined {
-            unfit.progressed(stack);
+        let home = || {
+            replica.read(|machine| {
+                let host = machine.placement_host(*resource)?;
+                (machine.home(stack)?.host == *host).then(|| host.clone())
+            })
+        };
+        if event.kind == EventKind::Declined {
+            if let Some(home) = home() {
+                unfit.declined(stack, &home, Instant::now());
+            }
             continue;
         }
-        let home = replica.read(|machine| {
-            let host = machine.placement_host(*resource)?;
-            (machine.home(stack)?.host == *host).then(|| host.clone())
-        });
-        if let Some(home) = home {
-            unfit.declined(stack, &home, Instant::now());
+        unfit.progressed(stack);
+        if event.kind == EventKind::Failed
+            && let Some(home) = home()
+        {
+            unfit.failed(stack, &home);
         }
     }
 }

@@ -32,7 +32,6 @@ mod window;
 
 pub use self::gate::StackGate;
 pub use self::history::HistoryLimits;
-pub(crate) use self::hosts::UNFIT_HOME_AFTER;
 pub use self::rollback::AutoReviser;
 
 use std::sync::{Arc, Mutex};

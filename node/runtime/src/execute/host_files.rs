@@ -39,8 +39,11 @@ pub(crate) async fn prepare(
     };
     let files = Arc::clone(&env.host_files);
     let prepared = spawn_blocking(move || files.prepare(&namespace, &name)).await;
-    (prepared.unwrap_or_else(|panic| Err(panic.into())))
-        .map_err(|error| format!("cannot update the stack's working directory: {error}"))
+    (prepared.unwrap_or_else(|panic| Err(panic.into()))).map_err(|error| {
+        let host = replica.read(|state| state.placement_host(resource).cloned());
+        let host = host.map_or_else(String::new, |host| format!(" on host {host}"));
+        format!("cannot update the stack's working directory{host}: {error}")
+    })
 }
 
 /// Stores the files that an action may have written, and adds any warning to its `result`.

@@ -48,6 +48,7 @@ pub use anneal_resource::sandbox::{RunPurpose, Runs};
 
 pub use self::host_files::HostFiles;
 pub use self::request::ProviderEnv;
+pub(crate) use self::unprepared::DECLINE_FOR;
 use crate::lease::Engine;
 
 /// Dependencies of the executor.

@@ -10,10 +10,9 @@ use std::time::{Duration, Instant};
 use anneal_statemachine::{command::ActionResult, id::StackId};
 
 use super::outcome;
-use crate::dispatch::UNFIT_HOME_AFTER;
 
-/// How long actions are declined. The margin lets the leader complete a move.
-const DECLINE_FOR: Duration = UNFIT_HOME_AFTER.saturating_mul(2);
+/// How long actions are declined. The leader must move the stack within this time.
+pub(crate) const DECLINE_FOR: Duration = Duration::from_secs(20);
 
 /// After this long without an action, the engine declines again, because another host may have
 /// recovered. The limit lies between the delays of immediate retries and of background retries.

@@ -6,10 +6,13 @@ use std::time::{Duration, Instant};
 
 use anneal_statemachine::id::{StackId, Text};
 
+use crate::execute::DECLINE_FOR;
+
 /// A home is unfit once it has declined a stack's actions this often, and for this long, while the
 /// stack made no progress. The usual causes of a decline, such as a changed dependency, pass at once.
 const MIN_DECLINES: u32 = 5;
-pub(crate) const UNFIT_HOME_AFTER: Duration = Duration::from_secs(10);
+/// Half of the engine's limit, so that the move completes before the actions begin to fail.
+const MIN_DURATION: Duration = Duration::from_secs(DECLINE_FOR.as_secs() / 2);
 
 /// How long a stack avoids an unfit host. Only another attempt shows whether the host has recovered.
 const AVOIDANCE: Duration = Duration::from_mins(10);
@@ -33,7 +36,7 @@ impl UnfitHomes {
         let earlier = self.declines.remove(&stack).filter(|it| it.host == *host);
         let (count, since) = earlier.map_or((1, now), |it| (it.count + 1, it.since));
         let host = host.clone();
-        if count >= MIN_DECLINES && now.duration_since(since) >= UNFIT_HOME_AFTER {
+        if count >= MIN_DECLINES && now.duration_since(since) >= MIN_DURATION {
             self.avoided_until.insert((stack, host), now + AVOIDANCE);
         } else {
             self.declines.insert(stack, Declines { host, count, since });
@@ -42,6 +45,14 @@ impl UnfitHomes {
 
     pub(super) fn progressed(&mut self, stack: StackId) {
         self.declines.remove(&stack);
+    }
+
+    /// Records that a resource has used up its attempts on `home`. If that home is unfit, no other
+    /// host could take the stack. The next retry may then try them all, to find one that was repaired.
+    pub(super) fn failed(&mut self, stack: StackId, home: &Text) {
+        if self.contains(stack, home) {
+            (self.avoided_until).retain(|(avoiding, _), _| *avoiding != stack);
+        }
     }
 
     pub(super) fn contains(&self, stack: StackId, host: &Text) -> bool {
@@ -77,5 +88,21 @@ mod tests {
         assert!(!unfit.contains(StackId(2), &host) && !unfit.contains(STACK, &"b".into()));
         unfit.remove_expired(at(43) + AVOIDANCE);
         assert!(!unfit.contains(STACK, &host));
+    }
+
+    #[test]
+    fn failure_on_an_unfit_home_makes_every_host_eligible_again() {
+        let (mut unfit, start) = (UnfitHomes::default(), Instant::now());
+        let [first, second, healthy] = ["a", "b", "c"].map(Text::from);
+        for (stack, host) in [(STACK, &first), (STACK, &second), (StackId(2), &first)] {
+            for count in 0..MIN_DECLINES {
+                unfit.declined(stack, host, start + MIN_DURATION * count);
+            }
+        }
+        unfit.failed(STACK, &healthy);
+        assert!(unfit.contains(STACK, &first));
+        unfit.failed(STACK, &second);
+        assert!(!unfit.contains(STACK, &first) && !unfit.contains(STACK, &second));
+        assert!(unfit.contains(StackId(2), &first));
     }
 }
