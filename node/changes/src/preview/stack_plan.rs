@@ -26,8 +26,7 @@ use super::{
 };
 
 const ON_HOLD_MESSAGE: &str = "on hold until an operator runs `anneal resource resolve`";
-const NOTHING_TO_DELETE: &str =
-    "its create failed and no object is recorded, so only the resource is removed";
+const NOTHING_TO_DELETE: &str = "its create has failed, and no object is recorded";
 /// Maximum number of unreadable objects that a preview names in its warnings.
 const MAX_READ_WARNINGS: usize = 10;
 
@@ -194,13 +193,17 @@ impl<'a> Planner<'a> {
     fn plan_removals(&mut self, obsolete: Vec<StoredResource>) {
         // Renamed resources are reported under their new names.
         let renamed: HashSet<Text> = self.old_names.values().cloned().collect();
+        // A background retry could create an object before the plan is applied.
+        let is_retrying = (self.replica())
+            .read(|state| state.failed_retry_ms(self.stack()?))
+            .is_some();
         for resource in obsolete {
             if renamed.contains(&resource.name) {
                 continue;
             }
             let instances = self.instances(&resource.name);
             let reason = match self.policy(&resource.name).deletion {
-                _ if resource.is_failed_create => NOTHING_TO_DELETE,
+                _ if resource.is_failed_create && !is_retrying => NOTHING_TO_DELETE,
                 DeletionPolicy::Retain => "the object is retained and will no longer be managed",
                 DeletionPolicy::Delete if resource.is_defined => "",
                 DeletionPolicy::Delete => "removed by an earlier revision, but not deleted yet",

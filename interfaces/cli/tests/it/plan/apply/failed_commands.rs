@@ -54,6 +54,13 @@ fn destroy_plan_says_that_a_failed_create_recorded_no_object() {
 
     let tainted = failed_project(SITE).run("plan shop.yaml --destroy", 0);
     assert!(!tainted.stdout.contains(NO_OBJECT), "{}", tainted.stdout);
+
+    // A background retry may yet create this file, whose parent is no directory.
+    let file = "{ type: Anneal::File, properties: { path: HOME/shop.yaml/page, content: x } }";
+    let retried = Project::new(&format!("\nresources: {{ page: {file} }}"));
+    retried.run("apply shop.yaml --yes", 3);
+    let plan = retried.run("plan shop.yaml --destroy", 0);
+    assert!(!plan.stdout.contains(NO_OBJECT), "{}", plan.stdout);
 }
 
 #[test]
