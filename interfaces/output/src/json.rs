@@ -228,7 +228,10 @@ impl Resource {
                 .attributes
                 .into_iter()
                 .map(|attribute| {
-                    let value = value(&attribute.json, attribute.hidden && !show_secrets);
+                    let value = value(
+                        &attribute.json,
+                        text::is_hidden(&attribute) && !show_secrets,
+                    );
                     (attribute.name, value)
                 })
                 .collect(),

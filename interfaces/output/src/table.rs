@@ -363,7 +363,7 @@ pub fn resource(resource: &v1::Resource, show_secrets: bool) -> String {
             .iter()
             .filter(|attribute| !is_reserved(&attribute.name))
             .map(|attribute| {
-                let masked = (attribute.sensitive || attribute.hidden) && !show_secrets;
+                let masked = (attribute.sensitive || text::is_hidden(attribute)) && !show_secrets;
                 vec![
                     format!("  {}", attribute.name),
                     value(&attribute.json, masked),

@@ -39,6 +39,12 @@ pub fn value(json: &str, masked: bool) -> String {
     serde_json::from_str(json).unwrap_or_else(|_| json.to_string())
 }
 
+/// Returns whether an attribute is hidden as a whole. If a public attribute merely quotes a secret,
+/// the member has masked that part, and the rest is shown.
+pub(crate) fn is_hidden(attribute: &anneal_client::v1::Attribute) -> bool {
+    attribute.hidden && (attribute.sensitive || !attribute.json.contains(MASK))
+}
+
 /// Returns the display name of an action. The API's `observe` action is shown as `probe`.
 pub fn action(word: &str) -> &str {
     match word {
@@ -255,6 +261,19 @@ mod tests {
             truncated("the directory is not empty", 24),
             "the directory is not …"
         );
+    }
+
+    #[test]
+    fn only_a_public_attribute_with_a_masked_part_is_shown() {
+        let attribute = |json: &str, sensitive| anneal_client::v1::Attribute {
+            json: json.to_owned(),
+            sensitive,
+            hidden: true,
+            ..Default::default()
+        };
+        assert!(!is_hidden(&attribute("\"app:******@db\"", false)));
+        assert!(is_hidden(&attribute("\"app:******@db\"", true)));
+        assert!(is_hidden(&attribute("\"app:hunter2@db\"", false)));
     }
 
     #[test]
