@@ -110,6 +110,10 @@ EXPECTED = [
         ),
     ),
     Expected(
+        "Heat's rollback does not recreate an object whose deletion was running",
+        r"Scenario\.rollback remove \S*subnet\S*: Heat ('<absent>'|\[\]),",
+    ),
+    Expected(
         "Heat reports Python's representation of an attribute",
         any_of(
             r"CinderVolume\.\S+ \w+ outputs\.(multiattach|metadata):",
