@@ -563,7 +563,7 @@ def test_secret_key_of_a_result_stays_hidden(anneal_member: Any) -> None:
 def test_short_secret_that_is_no_key_leaves_a_result_readable(anneal_member: Any) -> None:
     @anneal.step(secret="token")
     def owners(token: str) -> dict[str, str]:
-        return {"role": "administrator"}
+        return {"role": "administrator" if token else ""}
 
     def block() -> None:
         enrol(owners("admin")["role"], "bob")
