@@ -136,12 +136,17 @@ resources:
     })
     .await;
     until_converged(&member, stack).await;
+    let read_twice = async || {
+        let rounds = world.reads() + 4;
+        eventually_async("both objects are read two more times", async || {
+            (world.reads() >= rounds).then_some(())
+        })
+        .await;
+    };
+    // An entry that belongs to the repair can still be on its way when the stack has converged.
+    read_twice().await;
     let quiet = member.replica().progress().1;
-    let rounds = world.reads() + 4;
-    eventually_async("both objects are read two more times", async || {
-        (world.reads() >= rounds).then_some(())
-    })
-    .await;
+    read_twice().await;
     assert_eq!(
         member.replica().progress().1,
         quiet,
