@@ -67,13 +67,14 @@ unpermitted() { # actions that wait for an approval or a new plan
   may_fail stack check protected
   await shows protected '.held == 1'
 
-  # The failed change has deleted `old`, so its rollback holds the deletion of `new`.
-  { echo resources:; command_resource undone old 1 ''; } | template undone
+  # The failed change has replaced the object `old` by `new`, so its rollback holds the way back.
+  data_resource() { command_resource undone "$1" "$2" 'replacement_policy: delete_first' | sed "1s/$1/data/"; }
+  { echo resources:; data_resource old 1; } | template undone
   ok apply undone.yaml --yes --wait=60s --on-failure rollback
   template undone <<END
 resources:
-$(command_resource undone new 2 '')
-  bad: { type: Anneal::Command, depends_on: new, properties: { create: 'while ls $world/undone-old.*; do sleep 0.1; done; exit 7' } }
+$(data_resource new 2)
+  bad: { type: Anneal::Command, depends_on: data, properties: { create: 'exit 7' } }
 END
   may_fail stack update undone -f undone.yaml --wait=60s
   await shows undone '.held == 1 and .status == "failed"'

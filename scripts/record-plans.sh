@@ -8,13 +8,13 @@
 # (delete first), deletes `removed` and creates `added`. The create of `first` blocks after taking
 # effect while the file gates/STACK exists, and all other actions have to wait for that create.
 
-install_provider() { # the package is a script, so its hash does not depend on the provider's build
+install_provider() { # [VARIABLE=VALUE]: the package is a script, so its hash does not depend on the provider's build
   local platform package
   ln -sf "$provider" "$root/provider"
   for platform in linux_amd64 linux_arm64; do
     package=$root/mirror/registry.opentofu.org/hashicorp/rehearsal/1.0.0/$platform
     mkdir -p "$package"
-    printf '#!/bin/sh\nexec %s\n' "$root/provider" >"$package/terraform-provider-rehearsal"
+    printf '#!/bin/sh\n%sexec %s\n' "${1:+$1 }" "$root/provider" >"$package/terraform-provider-rehearsal"
     chmod 755 "$package/terraform-provider-rehearsal"
   done
   printf 'provider_installation {\n  filesystem_mirror { path = "%s" }\n}\n' "$root/mirror" >"$root/tofurc"
@@ -257,10 +257,10 @@ unfinished() { # saved plans, and plans that are paused in the middle of a repla
   for stack in killed tf-killed; do apply_version $stack 1; done
 }
 
-begin_directory() { # NAME: starts a new cluster, without objects or sources
+begin_directory() { # NAME [PROVIDER_VARIABLE=VALUE]: starts a new cluster, without objects or sources
   rm -rf "$root/host" "$root/sources" "$world"
   mkdir -p "$root/$1"/{stops,root} "$root"/{gates,sources} "$world"
-  install_provider
+  install_provider "${2:-}"
   # Secrets require encryption. The key protects only this recording, and is archived with it.
   (umask 077; printf '%064d\n' 0 >"$root/key")
   export ANNEAL_ENCRYPTION_KEY_FILE=$root/key

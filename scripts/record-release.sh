@@ -17,6 +17,8 @@ python=${PYTHON:-$("$repository/scripts/venv.sh" test)}
 . "$repository/scripts/record-permits.sh"
 # shellcheck source=scripts/record-states.sh
 . "$repository/scripts/record-states.sh"
+# shellcheck source=scripts/record-files.sh
+. "$repository/scripts/record-files.sh"
 kept=$repository/tests/released/$release
 root=/tmp/anneal-released world=/tmp/anneal-released/world
 listen=127.0.0.1:17400 second=127.0.0.1:17401
@@ -310,6 +312,7 @@ cp -r host world killed
 record_plans
 record_permits
 record_states
+record_files
 rm -f ./*/data/LOCK ./*/data/*/LOG* ./*/data/*/*/LOG*
-tar c --sort=name --owner=0 --group=0 --mtime=@0 stopped killed planned permits states | xz -9e >"$kept/directories.tar.xz"
+tar c --sort=name --owner=0 --group=0 --mtime=@0 stopped killed planned permits states files | xz -9e >"$kept/directories.tar.xz"
 ls -l "$kept/directories.tar.xz" >&2

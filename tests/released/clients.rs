@@ -8,3 +8,5 @@ pub(crate) mod v0_1_1;
 pub(crate) mod v0_2_0;
 #[path = "0912fdda/client.rs"]
 pub(crate) mod v0_3_0;
+#[path = "12486eb21/client.rs"]
+pub(crate) mod v0_4_0;

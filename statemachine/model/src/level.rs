@@ -15,8 +15,8 @@ mod legacy;
 use crate::command::{Change, ChangeStack, CommandKind};
 
 /// The newest level that this build supports. Release 0.1.0 has level 0, 0.1.1 has level 1, 0.2.0
-/// has level 2, and 0.3.0 has level 3.
-pub const NEWEST: u32 = 4;
+/// has level 2, 0.3.0 has level 3, and 0.4.0 has level 4.
+pub const NEWEST: u32 = 5;
 
 /// A change in how log entries are applied, which takes effect once the cluster reaches a given
 /// feature level.

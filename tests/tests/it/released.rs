@@ -3,6 +3,7 @@
 //! Every stack must be reported as it was at the time, and interrupted work must finish without
 //! losing or duplicating objects. `tests/released/README.md` explains how to record a new release.
 
+mod files;
 mod permits;
 mod planned;
 mod states;
@@ -73,6 +74,18 @@ recordings! {
         permits_apply_after_an_upgrade: "permits" => [upgrade, permits::finish],
         states_continue_at_the_recorded_level: "states" => [states::finish],
         states_continue_after_an_upgrade: "states" => [upgrade, states::finish],
+    }
+    v0_4_0 "12486eb21" {
+        stopped_directory_still_works: "stopped" => [use_stopped_directory],
+        killed_work_finishes: "killed" => [finish_killed_work],
+        plans_finish_at_the_recorded_level: "planned" => [planned::finish],
+        plans_finish_after_an_upgrade: "planned" => [upgrade, planned::finish],
+        permits_apply_at_the_recorded_level: "permits" => [permits::finish],
+        permits_apply_after_an_upgrade: "permits" => [upgrade, permits::finish],
+        states_continue_at_the_recorded_level: "states" => [states::finish],
+        states_continue_after_an_upgrade: "states" => [upgrade, states::finish],
+        files_are_used_at_the_recorded_level: "files" => [files::finish],
+        files_are_used_after_an_upgrade: "files" => [upgrade, files::finish],
     }
 }
 

@@ -13,7 +13,7 @@ pub(super) fn finish(recording: &mut Recording, objects: &ObjectDirectory) {
     assert_settings_apply(&anneal);
     assert_eq!(objects.names(), before, "paused and held actions must wait");
     use_permits(&anneal, objects);
-    approve_held_actions(&anneal, objects);
+    approve_held_actions(&anneal, objects, recording.level);
     replace_tainted_objects(&anneal, objects);
     assert_paged_dependencies_order_deletions(&anneal, objects);
 
@@ -66,14 +66,19 @@ fn use_permits(anneal: &Anneal, objects: &ObjectDirectory) {
     assert_eq!(objects.values("repaired"), ["data=1"]);
 }
 
-fn approve_held_actions(anneal: &Anneal, objects: &ObjectDirectory) {
+fn approve_held_actions(anneal: &Anneal, objects: &ObjectDirectory, level: u32) {
     wait_for(anneal, "protected", "/held", 1);
     assert!(objects.values("protected").is_empty());
     ok(anneal, "stack approve protected --yes --wait=120s");
     assert_eq!(objects.values("protected"), ["data=1"]);
 
     wait_for(anneal, "undone", "/held", 1);
-    assert_eq!(objects.values("undone"), ["new=2", "old=1"]);
+    // The recording of 0.3.0 holds a deletion. Later releases hold only a replacement.
+    if level == 3 {
+        assert_eq!(objects.values("undone"), ["new=2", "old=1"]);
+    } else {
+        assert_eq!(objects.values("undone"), ["new=2"]);
+    }
     ok(anneal, "stack approve undone --yes");
     wait_for(anneal, "undone", "/status", "converged");
     assert_eq!(objects.values("undone"), ["old=1"]);

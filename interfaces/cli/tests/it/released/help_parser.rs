@@ -81,6 +81,8 @@ fn sample_value(owner: &str, placeholder: &str) -> String {
         (_, "N" | "BYTES" | "MEMBER") => "1",
         ("--on-failure", _) => "halt",
         ("--drift" | "--heat-drift", _) => "report",
+        ("--when-out-of-date", _) => "report",
+        ("--cluster-credentials", _) => "run",
         ("--publish-state", _) => "false",
         ("--phase", _) => "failed",
         ("--lockfile", _) => "readonly",

@@ -179,6 +179,7 @@ async fn released_client_programs_still_compile_and_run() {
         clients::v0_1_1::program,
         clients::v0_2_0::program,
         clients::v0_3_0::program,
+        clients::v0_4_0::program,
     );
 }
 
