@@ -38,7 +38,6 @@ $| = 1;
 $SIG{PIPE} = 'IGNORE';
 printf "listening on 127.0.0.1:%d\n", $listener->sockport;
 
-my $served = 0;
 while (1) {
     my $client = $listener->accept or next;
     eval {
@@ -70,7 +69,7 @@ sub handle_request {
         my $title = $settings{title} =~ s/(["\\])/\\$1/gr;
         my $pages = join ',', map { '"' . s{.*/}{}r . '"' } sort glob("'$root'/*.html");
         return reply($client, 200, 'application/json',
-            qq({"title":"$title","pages":[$pages],"served":$served,"pid":$$}\n));
+            qq({"title":"$title","pages":[$pages],"pid":$$}\n));
     }
     my $file = "$root$path";
     $file .= '/index.html' if -d $file;
@@ -81,7 +80,6 @@ sub handle_request {
     local $/;
     my ($extension) = $file =~ /\.(\w+)$/;
     my %kinds = (html => 'text/html; charset=utf-8', css => 'text/css', svg => 'image/svg+xml', txt => 'text/plain');
-    $served++;
     return reply($client, 200, $kinds{ $extension // '' } // 'application/octet-stream', <$page>);
 }
 

@@ -9,6 +9,7 @@ mod changes;
 mod chaos_operator;
 mod chaos_runs;
 mod consent;
+mod demo;
 mod deployments;
 mod drift_codes;
 mod drift_repair;

@@ -230,6 +230,11 @@ fn web_example_serves_its_page() {
         .read_to_string(&mut page)
         .expect("the site responds");
     assert!(page.contains("The world matches"), "{page}");
+    // The stack reads the server's status, which a visit must not change.
+    let plan = ["plan", example, "--refresh", "--detailed-exitcode"];
+    let parameters = ["-p", &root_parameter, "-p", &port_parameter];
+    let plan = anneal_in(dir, &[plan, parameters].concat());
+    assert_eq!(plan.code, 0, "{}{}", plan.stdout, plan.stderr);
 }
 
 /// Returns the completions that Bash offers after `words`.
