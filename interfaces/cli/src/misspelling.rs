@@ -31,7 +31,14 @@ pub(crate) fn warn_about_selectors(arguments: &[OsString]) {
 pub(crate) fn warn_about_unset(name: &str) {
     let set = env::vars_os().filter(|(_, value)| !value.is_empty());
     let mut names = set.filter_map(|(other, _)| other.into_string().ok());
-    if let Some(other) = names.find(|other| strsim::damerau_levenshtein(other, name) == 1) {
+    // Every command runs this for many names, and the distance is slow to compute. A single edit
+    // changes the length by at most one, and leaves one end of a name intact.
+    let is_near = |other: &String| {
+        other.chars().count().abs_diff(name.len()) <= 1
+            && (other.starts_with(&name[..2]) || other.ends_with(&name[name.len() - 2..]))
+            && strsim::damerau_levenshtein(other, name) == 1
+    };
+    if let Some(other) = names.find(is_near) {
         output::warn(&format!(
             "{other} is not a variable of Anneal, and is ignored; did you mean {name}?"
         ));
