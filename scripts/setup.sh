@@ -28,7 +28,7 @@ probe() {
     xz-utils) description=xz && has xz ;;
     chromium) description=Chromium && has chromium chromium-browser ;;
     chromium-driver) description=chromedriver && has chromedriver ;;
-    openssh-server) description="the OpenSSH server (sshd)" && has sshd ;;
+    openssh-client) description="the OpenSSH client (ssh-keygen and scp)" && has ssh-keygen && has scp ;;
     protobuf-compiler) description=protoc && has protoc ;;
     procps) description="procps (pgrep)" && has pgrep ;;
     iproute2) description="iproute2 (ip)" && has ip ;;
@@ -66,9 +66,12 @@ if [ ${#missing[@]} -gt 0 ]; then
   if [ "$(id -u)" = 0 ]; then sudo=(); elif sudo -n true 2>/dev/null; then sudo=(sudo); else report_missing; fi
   echo "setup: installing ${missing[*]}" >&2
   apt=("${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq)
+  # Chromium needs a session bus. Unless the machine has one, apt would choose the package that brings
+  # systemd and the system's D-Bus service.
+  if [[ " ${missing[*]}" == *" chromium"* ]] && ! has dbus-daemon; then missing+=(dbus-x11); fi
   # Derivatives of Debian may name a package differently. The next check reports what remains.
   { "${apt[@]}" update && "${apt[@]}" install -y --no-install-recommends "${missing[@]}"; } >&2 || true
-  find_missing "${missing[@]}"
+  find_missing g++ libclang-dev "$@"
   [ ${#missing[@]} = 0 ] || report_missing
 fi
 

@@ -8,7 +8,7 @@ use std::thread;
 
 use anneal_test_configurations::Project;
 use anneal_test_support::{
-    Daemon, Launch, MemberProcess, TEST_TIMEOUT, eventually, outlast_leases, wait_for_path,
+    Daemon, Launch, MemberProcess, TEST_TIMEOUT, eventually, outlast_leases, script, wait_for_path,
 };
 
 use super::events;
@@ -83,15 +83,16 @@ fn start_server(project: &Project) -> u16 {
     );
     project.write("../sshd_config", &settings);
     let (config, log) = (project.path("../sshd_config"), project.path("../sshd.log"));
+    let program = run(&mut script("sshd.sh"));
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     thread::spawn(move || {
         for stream in listener.incoming().flatten().skip(1) {
-            let mut server = Command::new("/usr/sbin/sshd");
+            let mut server = Command::new(&program);
             server.args(["-i", "-f"]).arg(&config).arg("-E").arg(&log);
             server.stdin(OwnedFd::from(stream.try_clone().unwrap()));
             server.stdout(OwnedFd::from(stream));
-            thread::spawn(move || server.status().expect("sshd is installed"));
+            thread::spawn(move || server.status().expect("sshd starts"));
         }
     });
     port
