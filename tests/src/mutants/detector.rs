@@ -17,13 +17,6 @@ use tokio::{
 
 /// Environment variable that sets the number of random histories in a simulation test.
 const HISTORIES_VARIABLE: &str = "ANNEAL_SIM_SEEDS";
-/// Cargo settings that favor build speed. Building dominates the total time, since most tests run
-/// for only seconds.
-const FAST_BUILD_ENV: [(&str, &str); 3] = [
-    ("CARGO_INCREMENTAL", "1"),
-    ("CARGO_PROFILE_RELEASE_DEBUG", "0"),
-    ("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1"),
-];
 /// Timeout for a simulation test, including the time to report a failing history.
 const SIMULATION_TIMEOUT: Duration = Duration::from_secs(900);
 /// Maximum number of bytes of test output to keep. The end is truncated, because a failing
@@ -37,8 +30,6 @@ pub struct Detector {
     /// Name of an integration test target, or `lib`.
     target: String,
     filter: String,
-    /// Whether to build in release mode, for CPU-intensive tests.
-    release: bool,
 }
 
 impl FromStr for Detector {
@@ -46,21 +37,15 @@ impl FromStr for Detector {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let words: Vec<&str> = text.split_whitespace().collect();
-        let (words, release) = match words.split_last() {
-            Some((&"release", words)) => (words, true),
-            _ => (&words[..], false),
-        };
-        let [package, target, filter] = words else {
+        let [package, target, filter] = words[..] else {
             return Err(format!(
-                "invalid test selector \"{text}\": expected PACKAGE TARGET TEST, optionally \
-                 followed by \"release\""
+                "invalid test selector \"{text}\": expected PACKAGE TARGET TEST"
             ));
         };
         Ok(Self {
-            package: (*package).to_owned(),
-            target: (*target).to_owned(),
-            filter: (*filter).to_owned(),
-            release,
+            package: package.to_owned(),
+            target: target.to_owned(),
+            filter: filter.to_owned(),
         })
     }
 }
@@ -74,9 +59,9 @@ impl fmt::Display for Detector {
 /// How long the tests may run before the injected bug counts as undetected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DetectionBudget {
-    /// Number of random histories, for simulation tests.
+    /// Number of random histories, instead of those that CI runs.
     Histories(u64),
-    /// A timeout in seconds, for tests that are not simulations.
+    /// A timeout in seconds. The tests run with the seeds and sizes that they have in CI.
     Seconds(u64),
 }
 
@@ -115,23 +100,36 @@ pub(super) struct DetectorOutcome {
     pub(super) elapsed: Duration,
 }
 
+/// A compiled test target.
+pub(super) struct TestProgram {
+    path: PathBuf,
+    /// The working directory that the tests expect.
+    package_dir: PathBuf,
+}
+
 impl Detector {
-    /// Builds the tests in `tree` and returns the path of the test executable.
-    pub(super) async fn build(&self, tree: &Path, target_dir: &Path) -> Result<PathBuf, String> {
+    /// Builds the tests in `tree`.
+    pub(super) async fn build(
+        &self,
+        tree: &Path,
+        target_dir: &Path,
+    ) -> Result<TestProgram, String> {
         let mut command = Command::new("cargo");
         command.args(["test", "--locked", "--no-run", "--message-format=json"]);
-        command.args(["-p", &self.package]);
+        command.args([
+            "--all-features",
+            "-p",
+            "anneal-test-features",
+            "-p",
+            &self.package,
+        ]);
         match self.target.as_str() {
             "lib" => command.arg("--lib"),
             test => command.args(["--test", test]),
         };
-        if self.release {
-            command.arg("--release");
-        }
         command.current_dir(tree);
-        command
-            .envs(FAST_BUILD_ENV)
-            .env("CARGO_TARGET_DIR", target_dir);
+        command.env("CARGO_INCREMENTAL", "1");
+        command.env("CARGO_TARGET_DIR", target_dir);
         let (succeeded, stdout, errors) = run_with_timeout(command, Duration::MAX).await?;
         if !succeeded {
             return Err(format!(
@@ -146,11 +144,16 @@ impl Detector {
     /// Runs the tests. A timeout counts as a test failure.
     pub(super) async fn run(
         &self,
-        program: &Path,
+        program: &TestProgram,
         budget: DetectionBudget,
     ) -> Result<DetectorOutcome, String> {
-        let mut command = Command::new(program);
+        let mut command = Command::new(&program.path);
         command.arg(&self.filter);
+        // An end-to-end test builds the binaries that it runs.
+        command.env("CARGO_INCREMENTAL", "1");
+        command.env("ANNEAL_TEST_REPETITIONS", "short");
+        command.env("ANNEAL_SIM_SHRINK", "0");
+        command.env_remove(HISTORIES_VARIABLE);
         let timeout = match budget {
             DetectionBudget::Histories(count) => {
                 command.env(HISTORIES_VARIABLE, count.to_string());
@@ -158,9 +161,7 @@ impl Detector {
             }
             DetectionBudget::Seconds(seconds) => Duration::from_secs(seconds),
         };
-        if let Some(package) = package_dir(program, &self.package) {
-            command.current_dir(package);
-        }
+        command.current_dir(&program.package_dir);
         let start = Instant::now();
         let (succeeded, stdout, errors) = run_with_timeout(command, timeout).await?;
         let elapsed = start.elapsed();
@@ -182,17 +183,6 @@ impl Detector {
             elapsed,
         })
     }
-}
-
-/// Returns the working directory for a package's tests, which is the package's directory in the
-/// source tree that `program` was built from.
-fn package_dir(program: &Path, package: &str) -> Option<PathBuf> {
-    let name = package.strip_prefix("anneal-").unwrap_or(package);
-    let directory = name.replacen("test-", "tests/", 1);
-    let root = program
-        .ancestors()
-        .find(|above| above.join(super::tree::TREE).is_dir())?;
-    Some(root.join(super::tree::TREE).join(directory))
 }
 
 /// Extracts the failure message and, for simulation tests, the number of histories from test
@@ -234,7 +224,7 @@ fn compiler_errors(stdout: &str) -> String {
     rendered.collect::<Vec<_>>().join("\n")
 }
 
-fn executable(stdout: &str, target: &str) -> Option<PathBuf> {
+fn executable(stdout: &str, target: &str) -> Option<TestProgram> {
     stdout.lines().find_map(|line| {
         let message: serde_json::Value = serde_json::from_str(line).ok()?;
         let built = message.get("target")?;
@@ -244,7 +234,12 @@ fn executable(stdout: &str, target: &str) -> Option<PathBuf> {
             test => kind == "test" && built.get("name")?.as_str()? == test,
         };
         let executable = message.get("executable")?.as_str()?;
-        named.then(|| PathBuf::from(executable))
+        let manifest = Path::new(message.get("manifest_path")?.as_str()?);
+        let program = TestProgram {
+            path: executable.into(),
+            package_dir: manifest.parent()?.to_owned(),
+        };
+        named.then_some(program)
     })
 }
 

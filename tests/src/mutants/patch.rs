@@ -4,7 +4,7 @@ use std::{fs, io, path::Path};
 
 use super::detector::{DetectionBudget, Detector};
 
-/// A deliberate bug, stored as a patch.
+/// A deliberate bug, stored as a patch, with one of the tests that must catch the bug.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mutant {
     /// File name without the extension.
@@ -21,32 +21,45 @@ pub struct Mutant {
 }
 
 impl Mutant {
-    /// Parses the content of a mutant file.
+    /// Parses the content of a mutant file. Returns a mutant for each pair of `Found by:` and
+    /// `Within:` lines.
     ///
     /// # Errors
     ///
-    /// Returns an error if a header line is missing or invalid, or if the file has no diff.
-    pub fn parse(name: &str, text: &str) -> Result<Self, String> {
+    /// Returns an error if a header line is missing or invalid, if the file has no diff, or if none
+    /// of the tests runs as in CI.
+    pub fn parse(name: &str, text: &str) -> Result<Vec<Self>, String> {
         let header: Vec<&str> = text
             .lines()
             .take_while(|line| !line.starts_with("diff "))
             .collect();
-        let field = |key: &str| {
+        let with_name = |error: String| format!("{name}: {error}");
+        let field = |key: &str, number: usize| {
             let mut lines = header.iter().filter_map(|line| line.strip_prefix(key));
-            let value = lines.next().map(|line| line.trim().to_owned());
-            value.ok_or_else(|| format!("{name}: missing header line \"{key} …\""))
+            let value = lines.nth(number).map(|line| line.trim().to_owned());
+            value.ok_or_else(|| with_name(format!("missing header line \"{key} …\"")))
         };
         if header.len() == text.lines().count() {
             return Err(format!("{name}: the patch contains no diff"));
         }
-        let with_name = |error: String| format!("{name}: {error}");
-        Ok(Self {
-            name: name.to_owned(),
-            breaks: field("Breaks:")?,
-            detector: field("Found by:")?.parse().map_err(with_name)?,
-            budget: field("Within:")?.parse().map_err(with_name)?,
-            text: text.to_owned(),
-        })
+        let detectors = header.iter().filter(|line| line.starts_with("Found by:"));
+        let mut mutants = Vec::new();
+        for number in 0..detectors.count().max(1) {
+            mutants.push(Self {
+                name: name.to_owned(),
+                breaks: field("Breaks:", 0)?,
+                detector: field("Found by:", number)?.parse().map_err(with_name)?,
+                budget: field("Within:", number)?.parse().map_err(with_name)?,
+                text: text.to_owned(),
+            });
+        }
+        let runs_as_in_ci = |mutant: &Self| matches!(mutant.budget, DetectionBudget::Seconds(_));
+        if !mutants.iter().any(runs_as_in_ci) {
+            return Err(format!(
+                "{name}: CI must catch the bug: name a test with \"Within: N seconds\""
+            ));
+        }
+        Ok(mutants)
     }
 }
 
@@ -63,7 +76,7 @@ pub fn all(directory: &Path) -> io::Result<Vec<Mutant>> {
             continue;
         };
         let mutant = Mutant::parse(&name.to_string_lossy(), &fs::read_to_string(&path)?);
-        mutants.push(mutant.map_err(io::Error::other)?);
+        mutants.extend(mutant.map_err(io::Error::other)?);
     }
     if mutants.is_empty() {
         let text = format!("{} has no mutants", directory.display());
@@ -93,10 +106,26 @@ diff --git a/one b/one
 
     #[test]
     fn parses_mutant_header() {
-        let mutant = Mutant::parse("sums", TEXT).expect("the mutant should be valid");
+        let mutant = Mutant::parse("sums", TEXT)
+            .expect("the mutant should be valid")
+            .remove(0);
         assert_eq!(mutant.breaks, "one and one is two.");
         assert_eq!(mutant.budget, DetectionBudget::Seconds(30));
         assert_eq!(mutant.detector.to_string(), "anneal-node lib sums");
+    }
+
+    #[test]
+    fn mutant_needs_a_test_that_runs_as_in_ci() {
+        let only_long = TEXT.replace("30 seconds", "30 histories");
+        let error = Mutant::parse("sums", &only_long).unwrap_err();
+        assert!(error.contains("CI must catch the bug"), "{error}");
+        let both = format!("Found by: anneal-node it other\nWithin: 5 seconds\n{only_long}");
+        let mutants = Mutant::parse("sums", &both).unwrap();
+        let budgets: Vec<_> = mutants.iter().map(|mutant| mutant.budget).collect();
+        assert_eq!(
+            budgets,
+            [DetectionBudget::Seconds(5), DetectionBudget::Histories(30)]
+        );
     }
 
     #[test]

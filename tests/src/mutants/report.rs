@@ -76,7 +76,10 @@ impl fmt::Display for MutantResult {
         };
         let seconds = self.took_ms as f64 / 1_000.0;
         let after = match self.histories {
-            Some(histories) => format!("after {histories} of {}, {seconds:.1} s", self.within),
+            Some(histories) => format!(
+                "{histories} histories, {seconds:.1} s, within {}",
+                self.within
+            ),
             None => format!("{seconds:.1} s, within {}", self.within),
         };
         let message: String = self.output.chars().take(MESSAGE_WIDTH).collect();

@@ -16,6 +16,10 @@ use super::{
     tree::{self, TREE},
 };
 
+/// Crates that the tests' profile optimizes in a single unit. Most mutants change one of them, and
+/// with many units, only the changed unit is optimized again.
+const OPTIMIZED_CRATES: [&str; 3] = ["anneal-simulation", "anneal-state", "anneal-statemachine"];
+
 /// Settings for a mutation test run.
 pub struct MutationSettings {
     /// Source tree to copy.
@@ -32,6 +36,7 @@ pub struct MutationSettings {
 /// Returns an error if the tree cannot be copied or the unmodified code does not build.
 pub async fn run(settings: &MutationSettings) -> io::Result<MutationReport> {
     fs::create_dir_all(settings.directory.join(TREE))?;
+    settings.configure_cargo()?;
     let mut report = MutationReport::default();
     let mut add = |examined: MutantResult| {
         println!("{examined}");
@@ -46,7 +51,10 @@ pub async fn run(settings: &MutationSettings) -> io::Result<MutationReport> {
             outcome.map_err(io::Error::other)?,
         ));
     }
-    for mutant in &settings.mutants {
+    // The mutants of one test change the same crates, so this order rebuilds the fewest others.
+    let mut mutants: Vec<&Mutant> = settings.mutants.iter().collect();
+    mutants.sort_by_key(|mutant| &mutant.detector);
+    for mutant in mutants {
         settings.restore()?;
         let outcome = match tree::apply(&settings.tree(), &mutant.text) {
             Ok(()) => {
@@ -65,6 +73,15 @@ pub async fn run(settings: &MutationSettings) -> io::Result<MutationReport> {
 impl MutationSettings {
     fn tree(&self) -> PathBuf {
         self.directory.join(TREE)
+    }
+
+    /// Writes settings above the tree, where every Cargo command in the tree finds them.
+    fn configure_cargo(&self) -> io::Result<()> {
+        let overrides = OPTIMIZED_CRATES.map(|name| format!("{name}.codegen-units = 256\n"));
+        let directory = self.directory.join(".cargo");
+        fs::create_dir_all(&directory)?;
+        let settings = format!("[profile.dev.package]\n{}", overrides.concat());
+        fs::write(directory.join("config.toml"), settings)
     }
 
     fn restore(&self) -> io::Result<()> {
@@ -152,19 +169,19 @@ mod tests {
     fn baseline_runs_each_detector_once_with_largest_budget() {
         let mutant = |within: &str| {
             let text = format!("Breaks: x\nFound by: p lib t\nWithin: {within}\ndiff x\n");
-            Mutant::parse("m", &text).expect("sound")
+            Mutant::parse("m", &text).expect("sound").remove(0)
         };
-        let all = detector_budgets(&[mutant("3 histories"), mutant("9 histories")]);
+        let all = detector_budgets(&[mutant("3 seconds"), mutant("9 seconds")]);
         assert_eq!(
             all.into_values().collect::<Vec<_>>(),
-            [DetectionBudget::Histories(9)]
+            [DetectionBudget::Seconds(9)]
         );
     }
 
     #[test]
     fn unbuildable_mutant_does_not_count_as_caught() {
         let text = "Breaks: x\nFound by: p lib t\nWithin: 1 seconds\ndiff x\n";
-        let mutant = Mutant::parse("m", text).expect("sound");
+        let mutant = Mutant::parse("m", text).expect("sound").remove(0);
         let examined = mutant_result(&mutant, Err("build failed".into()));
         assert_eq!(examined.verdict, MutantOutcome::NotExamined);
     }

@@ -3,7 +3,7 @@
 use anneal_provider_core::{Capabilities, Companion, Registry};
 use anneal_statemachine::command::{
     Blob, Change, ChangeStack, Command, CommandKind, Consent, Definition, Difference, Policy,
-    RegisterEngine, SetResource, StackOptions, Stamp, TypeTraits,
+    RegisterEngine, SetResource, Settings, StackOptions, Stamp, TypeTraits,
 };
 use anneal_statemachine::digest::{blob_digest, definition_digest};
 use anneal_statemachine::id::RequestId;
@@ -25,6 +25,8 @@ struct Fixture {
     policy: Policy,
     /// If set, new stacks use this type for the second half of their resources.
     second_type: Option<&'static str>,
+    /// Whether the objects of new stacks exist on a single host.
+    is_host_bound: bool,
 }
 
 impl Fixture {
@@ -47,6 +49,7 @@ impl Fixture {
             registry,
             policy: Policy::default(),
             second_type: None,
+            is_host_bound: false,
         }
     }
 
@@ -121,6 +124,7 @@ impl Fixture {
                     policy: self.policy.clone(),
                     traits: TypeTraits {
                         can_probe: true,
+                        host_bound: self.is_host_bound,
                         derived_id: type_name == INLINE,
                         by_id_only: type_name == LIMITED,
                         ..TypeTraits::default()
@@ -210,6 +214,57 @@ fn small_stack_is_served_in_first_batch() {
         picked.len(),
         "every item is accepted"
     );
+}
+
+#[test]
+fn stack_that_found_the_engines_full_gets_the_next_free_slot() {
+    let mut fixture = Fixture::new();
+    fixture.engine(1, 1);
+    // The inline work gives the second stack a turn, although the only slot for calls is taken.
+    fixture.second_type = Some(INLINE);
+    let first = fixture.stack("first", 4, CALL, false, None);
+    let second = fixture.stack("second", 4, CALL, false, None);
+    let mut callers = Vec::new();
+    for _ in 0..2 {
+        let picked = fixture.decide();
+        for call in picked.iter().filter(|it| it.load_kind == LoadKind::Call) {
+            callers.push(call.stack);
+            fixture
+                .selector
+                .remove_load(call.item.engine, LoadKind::Call);
+        }
+    }
+    assert_eq!(callers, [first, second]);
+}
+
+#[test]
+fn host_gets_no_work_while_it_is_being_forgotten() {
+    let mut fixture = Fixture::with_engines(1);
+    fixture.is_host_bound = true;
+    fixture.stack("files", 10, CALL, false, None);
+    let picked = fixture.decide();
+    assert_eq!(fixture.propose(&picked), 10);
+    let settings = Settings {
+        items_per_entry: 1,
+        ..Settings::default()
+    };
+    let request = RequestId([1; 16]);
+    fixture.apply(CommandKind::ClusterSettings { request, settings });
+    fixture.apply(CommandKind::ExpireEngine(picked[0].item.engine));
+    let host = Text::from("host-1");
+    fixture.apply(CommandKind::ForgetHost {
+        request: RequestId([2; 16]),
+        host: host.clone(),
+    });
+
+    // The host returns before all of its objects are removed from the state.
+    fixture.engine(1, 64);
+    assert!(fixture.machine.is_forgetting(&host));
+    assert_eq!(Candidate::all(&fixture.machine).count(), 0);
+    while fixture.machine.is_forgetting(&host) {
+        fixture.apply(CommandKind::Advance);
+    }
+    assert_eq!(Candidate::all(&fixture.machine).count(), 1);
 }
 
 #[test]
