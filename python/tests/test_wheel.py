@@ -67,8 +67,8 @@ def test_installing_the_wheel_is_all_the_setup(sandbox: Sandbox, monkeypatch: py
     (metadata,) = venv.glob(f"lib/*/site-packages/anneal_iac-{VERSION}.dist-info")
     notices = (metadata / "licenses/THIRD-PARTY-NOTICES.txt").read_text()
     assert "\nRocksDB " in notices
-    # Only the tests use this crate, through a feature of a crate that the binary also uses.
-    assert "\naws-lc-sys " not in notices
+    # `cargo metadata` lists this crate below the binary, but no feature of the binary enables it.
+    assert "\nlibz-sys " not in notices
     assert '"RocksDB"' in (metadata / "sboms/anneal.cdx.json").read_text()
 
     subprocess.run([*install, "pytest"], check=True)

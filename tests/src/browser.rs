@@ -119,7 +119,7 @@ impl Browser {
         );
         let wanted = capabilities(width, height);
         let mut browser = Self {
-            http: reqwest::Client::new(),
+            http: crate::http_client(),
             url: format!("http://127.0.0.1:{port}"),
             driver,
             home,

@@ -27,8 +27,8 @@ mod wal;
 
 pub use anneal_test_support::{
     Anneal, Build, CommandOutput, Daemon, Launch, MemberProcess, TEST_TIMEOUT, Variables, binary,
-    eventually, eventually_async, failpoints, free_address, free_port, poll, provider, skip,
-    write_executable,
+    eventually, eventually_async, failpoints, free_address, free_port, http_client,
+    http_client_builder, poll, provider, repetitions, script, skip, write_executable,
 };
 pub use browser::{Browser, ENTER, TAB};
 pub use cluster::Cluster;

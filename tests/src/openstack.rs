@@ -3,6 +3,7 @@
 //!
 //! This module does not depend on Anneal.
 
+mod clouds;
 mod find;
 
 use std::{
@@ -10,15 +11,9 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-use anneal_openstack_fake::{FakeOpenStack, Options};
-use axum::http::{Method, Request, header::CONTENT_TYPE};
-use openstack_sdk::{
-    AsyncOpenStack,
-    api::AsyncClient as _,
-    config::{CloudConfig, ConfigFile},
-    types::ServiceType,
-};
-use serde_json::{Map, Value, json};
+use anneal_openstack_fake::{FakeOpenStack, Login, Options, ServiceType, Session};
+use axum::http::Method;
+use serde_json::Value;
 
 pub use self::find::{FoundObject, NETWORK, ObjectKind, PORT, SERVER, SUBNET, VOLUME};
 use crate::Variables;
@@ -29,14 +24,6 @@ pub const TEST_CLOUD: &str = "ANNEAL_TEST_CLOUD";
 
 /// Maximum number of objects per page of a list request.
 pub const PAGE: usize = 1_000;
-
-/// Services whose endpoints are discovered when connecting.
-static SERVICES: [ServiceType; 4] = [
-    ServiceType::Compute,
-    ServiceType::BlockStorage,
-    ServiceType::Network,
-    ServiceType::Image,
-];
 
 /// Object kinds in a project, as `(service, list path, JSON key in the response)`.
 static KINDS: [(ServiceType, &str, &str); 10] = [
@@ -58,7 +45,7 @@ pub struct OpenStack {
     pub fake: Option<FakeOpenStack>,
     /// Environment variables that connect a member to this cloud.
     pub variables: Variables,
-    session: AsyncOpenStack,
+    session: Session,
     request_count: AtomicUsize,
 }
 
@@ -95,9 +82,8 @@ impl OpenStack {
         let cloud =
             cloud.map_err(|error| format!("failed to start the fake OpenStack: {error}"))?;
         let variables = variables(cloud.env());
-        let config = serde_json::from_value(configuration(&variables));
-        let config: CloudConfig = config.map_err(|error| error.to_string())?;
-        Self::connect(Some(cloud), variables, &config).await
+        let login = Login::new(variables.clone());
+        Self::connect(Some(cloud), variables, login).await
     }
 
     /// Connects to the cloud selected by `OS_CLOUD`, or by `OS_AUTH_URL` and the other openrc
@@ -112,15 +98,15 @@ impl OpenStack {
             let mut found = variables.iter().filter(|(name, _)| name == wanted);
             found.next().map(|(_, value)| value.clone())
         };
-        let config = match (value("OS_CLOUD"), value("OS_AUTH_URL")) {
+        let login = match (value("OS_CLOUD"), value("OS_AUTH_URL")) {
             (Some(name), _) => return Self::named(&name).await,
-            (None, Some(_)) => CloudConfig::from_env().map_err(|error| error.to_string())?,
+            (None, Some(_)) => Login::new(variables.clone()),
             (None, None) => {
                 let hint = "set OS_CLOUD to a cloud of clouds.yaml, or source an openrc file";
                 return Err(format!("no OpenStack cloud is configured: {hint}"));
             }
         };
-        Self::connect(None, variables, &config).await
+        Self::connect(None, variables, login).await
     }
 
     /// Connects to the cloud called `name` in `clouds.yaml`.
@@ -129,17 +115,11 @@ impl OpenStack {
     ///
     /// Returns an error if the cloud is not defined or authentication fails.
     pub async fn named(name: &str) -> Result<Self, String> {
-        let [clouds, secure] =
-            ["OS_CLIENT_CONFIG_FILE", "OS_CLIENT_SECURE_FILE"].map(std::env::var_os);
-        let file = ConfigFile::new_with_user_specified_configs(clouds, secure)
-            .map_err(|error| error.to_string())?;
-        let config = file.get_cloud_config(name);
-        let config = config.map_err(|error| error.to_string())?;
-        let config = config.ok_or_else(|| format!("cloud {name} is not defined in clouds.yaml"))?;
+        let login = clouds::login(name)?;
         let mut variables = anneal_test_support::openstack_variables();
         variables.retain(|(variable, _)| variable != "OS_CLOUD");
         variables.push(("OS_CLOUD".to_owned(), name.to_owned()));
-        Self::connect(None, variables, &config).await
+        Self::connect(None, variables, login).await
     }
 
     /// Connects to the real cloud selected by [`TEST_CLOUD`], or starts a fake if the variable is
@@ -158,16 +138,11 @@ impl OpenStack {
     async fn connect(
         fake: Option<FakeOpenStack>,
         variables: Variables,
-        config: &CloudConfig,
+        login: Login,
     ) -> Result<Self, String> {
-        let session = AsyncOpenStack::builder(config).disable_auth_cache(true);
-        let session = session.connect().await;
+        let session = Session::connect(login).await;
         let session =
             session.map_err(|error| format!("failed to connect to OpenStack: {error}"))?;
-        for service in &SERVICES {
-            let found = session.discover_service_endpoint(service).await;
-            found.map_err(|error| format!("{service}: {error}"))?;
-        }
         Ok(Self {
             fake,
             variables,
@@ -193,27 +168,8 @@ impl OpenStack {
         path: &str,
         body: Value,
     ) -> Result<Value, String> {
-        let description = format!("{method} {service} {path}");
-        let endpoint = self.session.get_service_endpoint(service, None).await;
-        let endpoint = endpoint.map_err(|error| format!("{description}: {error}"))?;
-        let url = endpoint.build_request_url(path);
-        let url = url.map_err(|error| format!("{description}: {error}"))?;
-        let request = Request::builder().method(method).uri(url.as_str());
-        let (request, body) = match body {
-            Value::Null => (request, Vec::new()),
-            body => {
-                let request = request.header(CONTENT_TYPE, "application/json");
-                (request, body.to_string().into_bytes())
-            }
-        };
         self.request_count.fetch_add(1, Ordering::Relaxed);
-        let response = self.session.rest_async(request, body).await;
-        let response = response.map_err(|error| format!("{description}: {error}"))?;
-        if !response.status().is_success() {
-            let message = String::from_utf8_lossy(response.body());
-            return Err(format!("{description}: {} {message}", response.status()));
-        }
-        Ok(serde_json::from_slice(response.body()).unwrap_or_default())
+        self.session.request(method, *service, path, &body).await
     }
 
     /// Sends a list request and returns the objects under `key` in the response.
@@ -253,20 +209,4 @@ impl OpenStack {
         }
         Ok(all)
     }
-}
-
-/// Converts `OS_*` environment variables to the equivalent `clouds.yaml` entry.
-fn configuration(variables: &Variables) -> Value {
-    let mut auth = Map::new();
-    let mut region = Value::Null;
-    for (name, value) in variables {
-        match name.as_str() {
-            "OS_REGION_NAME" => region = value.as_str().into(),
-            name => {
-                let key = name.trim_start_matches("OS_").to_lowercase();
-                auth.insert(key, value.as_str().into());
-            }
-        }
-    }
-    json!({ "auth": auth, "region_name": region })
 }

@@ -85,8 +85,8 @@ pub fn client_for(url: &str) -> Client {
     DEFAULT_CLIENTS.for_url(url).clone()
 }
 
-/// Installs `ring` as the process-wide rustls crypto provider. Several providers are compiled in,
-/// and rustls panics unless a default is installed.
+/// Installs `ring` as the process-wide rustls crypto provider. `reqwest` is compiled without one,
+/// and panics unless a default is installed.
 pub fn choose_tls() {
     // Ignore the error, which only means that a default crypto provider is already installed.
     let _ = ring_provider().install_default();

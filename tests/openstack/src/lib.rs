@@ -3,7 +3,7 @@
 //! Keystone, Nova, Neutron, Cinder, Glance and Octavia are served on a single loopback port, with
 //! the status codes, bodies and error messages of the real services and with asynchronous state
 //! transitions. All state is in memory behind a single lock. Tests can inject faults, read the
-//! request journal and list every object.
+//! request journal and list every object. A [`Session`] is a client for this fake or a real cloud.
 //!
 //! ```no_run
 //! # async fn test() {
@@ -21,6 +21,7 @@ mod fault;
 mod journal;
 mod quota;
 mod serve;
+mod session;
 mod table;
 mod time;
 mod world;
@@ -38,6 +39,7 @@ use tokio::runtime::{Builder, Runtime};
 
 pub use fault::Fault;
 pub use journal::JournalEntry;
+pub use session::{Login, ServiceType, Session};
 
 use connection::FaultyListener;
 use serve::{CloudState, SharedState, lock, serve};

@@ -56,7 +56,7 @@ impl CloudProcess {
             child,
             url: line.trim().to_owned(),
             journal,
-            client: reqwest::Client::new(),
+            client: crate::http_client(),
         };
         if cloud.url.starts_with("http://") {
             Ok(cloud)

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use anneal_openstack_fake::ServiceType;
 use axum::http::Method;
-use openstack_sdk::types::ServiceType;
 use serde_json::Value;
 use tokio::time::sleep;
 

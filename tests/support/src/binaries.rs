@@ -27,6 +27,16 @@ pub fn provider() -> &'static Path {
     PROVIDER.get_or_init(|| locate("anneal-test-provider", "terraform-provider-rehearsal"))
 }
 
+/// Returns a command for a program in `scripts/`. The program keeps its downloads in the target
+/// directory of [`binary`].
+pub fn script(name: &str) -> Command {
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts");
+    let target = binary().ancestors().nth(2).expect("a target directory");
+    let mut command = Command::new(scripts.join(name));
+    command.env("CARGO_TARGET_DIR", target);
+    command
+}
+
 fn locate(package: &str, name: &str) -> PathBuf {
     let mut dir = std::env::current_exe().expect("a running program has a path");
     dir.pop();

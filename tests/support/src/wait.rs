@@ -11,7 +11,7 @@ use std::{
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 const MIN_INTERVAL: Duration = Duration::from_millis(10);
-const MAX_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_INTERVAL: Duration = Duration::from_millis(400);
 
 /// The result of checking a condition once: `bool`, `Option<T>` or `Result<T, String>`.
 pub trait Observation {
@@ -50,7 +50,7 @@ impl<T> Observation for Result<T, String> {
 /// Returns the delay before the next check. The delay grows during long waits, because many checks
 /// spawn a process and would otherwise take CPU time from the code under test.
 fn interval(started: Instant) -> Duration {
-    (started.elapsed() / 10).clamp(MIN_INTERVAL, MAX_INTERVAL)
+    (started.elapsed() / 5).clamp(MIN_INTERVAL, MAX_INTERVAL)
 }
 
 /// Calls `check` until it succeeds.

@@ -18,13 +18,28 @@ const MAX_ATTEMPTS: u32 = 20;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// HTTP client for the simulated cloud.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct CloudClient {
     url: String,
     client: Client,
     /// The simulated credentials: the contents of the `REHEARSAL_CREDENTIALS` file at the time when
     /// the provider was configured. Calls fail once the file differs.
     key: Option<String>,
+}
+
+impl Default for CloudClient {
+    /// Returns the client of a provider that is not configured yet.
+    fn default() -> Self {
+        Self {
+            url: String::new(),
+            // Loading the system's certificates would take longer than most tests' calls.
+            client: Client::builder()
+                .tls_certs_only([])
+                .build()
+                .expect("the settings are valid"),
+            key: None,
+        }
+    }
 }
 
 impl CloudClient {
@@ -34,8 +49,8 @@ impl CloudClient {
         let url = account.unwrap_or(url);
         Self {
             url: url.trim_end_matches('/').to_owned(),
-            client: Client::new(),
             key: current_key(),
+            ..Self::default()
         }
     }
 

@@ -161,7 +161,7 @@ async fn ambiguous_adoption_is_resolved_by_importing_a_candidate() {
     let fixture = Fixture::start();
     let body = json!({ "stack": STACK, "name": RESOURCE, "value": 1 });
     for tag in ["first", "second"] {
-        let request = reqwest::Client::new().post(format!("{}/objects", fixture.cloud.url()));
+        let request = anneal_tests::http_client().post(format!("{}/objects", fixture.cloud.url()));
         let request = request.header("x-instance", tag).body(body.to_string());
         request.send().await.unwrap().error_for_status().unwrap();
     }

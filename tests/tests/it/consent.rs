@@ -4,6 +4,7 @@
 use std::{fs, path::Path};
 
 use anneal_client::{StackName, v1};
+use anneal_openstack_fake::ServiceType;
 use anneal_tests::{
     Anneal, Cluster, Plugins, TEST_TIMEOUT,
     chaos::content::{CloudConfig, CloudProtocol, Content, Item, template},
@@ -13,7 +14,6 @@ use anneal_tests::{
     provider,
 };
 use axum::http::Method;
-use openstack_sdk::types::ServiceType;
 use serde_json::{Value, json};
 
 const STACK: &str = "app";

@@ -2,8 +2,8 @@
 //! cloud. Normally, an agent on each server reads its deployments from the server's metadata and
 //! posts the results to signal URLs. The tests do this in place of the agent.
 
+use anneal_openstack_fake::ServiceType;
 use anneal_tests::{Cluster, eventually_async, openstack::OpenStack};
-use openstack_sdk::types::ServiceType;
 use reqwest::{Client, Method};
 use serde_json::{Value, json};
 
@@ -23,7 +23,7 @@ impl World {
         Self {
             cluster: Cluster::start_with(cloud.variables.clone(), 1, &[]),
             cloud,
-            client: Client::new(),
+            client: anneal_tests::http_client(),
         }
     }
 

@@ -45,7 +45,7 @@ impl KeystoneUser {
     }
 
     async fn token(cloud: &FakeOpenStack, name: &str) -> (Client, String, String) {
-        let http = Client::new();
+        let http = anneal_tests::http_client();
         let domain = json!({ "id": "default" });
         let user = json!({ "name": name, "domain": domain, "password": "secret" });
         let body = json!({ "auth": {

@@ -6,19 +6,11 @@ use std::{
     process::Command,
 };
 
-use anneal_tests::{TEST_TIMEOUT, binary, eventually, skip};
+use anneal_tests::{TEST_TIMEOUT, binary, eventually, script, skip};
 use tempfile::TempDir;
 
 fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
-
-/// Returns a command for a script that caches its virtual environments in the target directory.
-fn script(name: &str) -> Command {
-    let target = binary().ancestors().nth(2).expect("a target directory");
-    let mut command = Command::new(repository().join("scripts").join(name));
-    command.env("CARGO_TARGET_DIR", target);
-    command
 }
 
 /// Returns the standard output of `command`, which must succeed.

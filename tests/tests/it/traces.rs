@@ -189,7 +189,7 @@ fn trace_links_heat_api_request_to_action() {
     });
     let body = serde_json::json!({"stack_name": "shop", "template": template}).to_string();
     let url = format!("http://{}/v1/default/stacks", cluster.members[0].address());
-    let request = reqwest::Client::new()
+    let request = anneal_tests::http_client()
         .post(url)
         .header("content-type", "application/json")
         .header("traceparent", format!("00-{trace}-{root}-01"))

@@ -45,13 +45,12 @@ pub(crate) struct Front {
 impl Front {
     /// Starts the proxy, which runs until the test's runtime stops.
     pub(crate) async fn start(fake: &FakeOpenStack) -> Self {
-        anneal_provider::choose_tls();
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let front = Self {
             url: format!("http://{}", listener.local_addr().expect("an address")),
             upstream: fake.auth_url().replace("/identity/v3", ""),
             password: config_of(fake.env())["auth"]["password"].take(),
-            http: reqwest::Client::new(),
+            http: anneal_test_support::http_client(),
             exchanges: Arc::default(),
         };
         let router = Router::new().fallback(handle).with_state(front.clone());

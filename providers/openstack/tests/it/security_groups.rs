@@ -1,49 +1,27 @@
 //! Tests of how declared security group rules interact with the cloud operator's default rules.
 
-use crate::support::{Cloud, Resource, config_of, done};
-use anneal_openstack_fake::{FakeOpenStack, Fault};
+use crate::support::{Cloud, Resource, done};
+use anneal_openstack_fake::{FakeOpenStack, Fault, Login, ServiceType, Session};
 use anneal_provider::{FailureEffect, ObjectState};
-use http::{Method, Request, header::CONTENT_TYPE};
-use openstack_sdk::{
-    AsyncOpenStack, api::AsyncClient as _, config::CloudConfig, types::ServiceType,
-};
+use http::Method;
 use serde_json::{Value, json};
 
 const GROUP: &str = "OS::Neutron::SecurityGroup";
 /// Path of the collection of default rules for new security groups.
 const DEFAULTS: &str = "default-security-group-rules";
 
-static NETWORK: ServiceType = ServiceType::Network;
-
 /// A separate session with the cloud operator's credentials.
-struct Operator(AsyncOpenStack);
+struct Operator(Session);
 
 impl Operator {
     async fn connect(fake: &FakeOpenStack) -> Self {
-        let config = config_of(fake.admin_env());
-        let config: CloudConfig =
-            serde_json::from_value(config).expect("the configuration is valid");
-        let session = AsyncOpenStack::builder(&config).disable_auth_cache(true);
-        let session = session.connect().await.expect("the login should succeed");
-        let found = session.discover_service_endpoint(&NETWORK);
-        found.await.expect("versions");
-        Self(session)
+        let session = Session::connect(Login::new(fake.admin_env())).await;
+        Self(session.expect("the login should succeed"))
     }
 
     async fn send(&self, method: Method, path: &str, body: &Value) -> Value {
-        let endpoint = self.0.get_service_endpoint(&NETWORK, None);
-        let endpoint = endpoint.await.expect("the catalog has a network endpoint");
-        let url = endpoint.build_request_url(path).expect("the path is valid");
-        let request = Request::builder().method(method).uri(url.as_str());
-        let request = request.header(CONTENT_TYPE, "application/json");
-        let body = match body {
-            Value::Null => Vec::new(),
-            body => body.to_string().into_bytes(),
-        };
-        let response = self.0.rest_async(request, body).await;
-        let response = response.expect("the request should get a response");
-        assert!(response.status().is_success(), "{response:?}");
-        serde_json::from_slice(response.body()).unwrap_or_default()
+        let response = self.0.request(method, ServiceType::Network, path, body);
+        response.await.expect("the request should succeed")
     }
 }
 

@@ -440,8 +440,11 @@ const RULES: &[Rule] = &[
         ],
     ),
     ("anneal-bench", &["anneal-openstack-fake", "anneal-tests"]),
-    ("anneal-openstack-fake", &[]),
-    ("anneal-simulation", &["anneal-statemachine"]),
+    ("anneal-openstack-fake", &["anneal-test-support"]),
+    (
+        "anneal-simulation",
+        &["anneal-statemachine", "anneal-test-support"],
+    ),
     (
         "anneal-test-features",
         &[
@@ -461,6 +464,7 @@ const RULES: &[Rule] = &[
     ("anneal-test-architecture", &[]),
     ("anneal-test-support", &[]),
     ("anneal-test-teams", &[]),
+    ("anneal-test-tools", &["anneal-tests"]),
 ];
 
 fn violations(crates: &[Crate], rules: &[Rule]) -> Vec<String> {

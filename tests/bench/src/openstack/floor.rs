@@ -6,9 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use anneal_openstack_fake::ServiceType;
 use axum::http::Method;
 use futures_util::{TryStreamExt as _, stream};
-use openstack_sdk::types::ServiceType;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 

@@ -9,7 +9,6 @@ mod timings;
 use std::{fs, path::PathBuf};
 
 use clap::Args;
-use openstack_sdk::types::ServiceType;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use tokio::runtime::Handle;
@@ -19,6 +18,7 @@ use super::{
     operation::STACK,
     testbed::{ClusterFlags, Testbed, at_least_one},
 };
+use anneal_openstack_fake::ServiceType;
 use anneal_tests::openstack::OpenStack;
 use floor::FloorRun;
 use timings::{RunTimings, StepTiming};

@@ -31,7 +31,7 @@ impl Client {
             "identity": { "methods": ["password"], "password": { "user": user } },
             "scope": { "project": project },
         } });
-        let http = reqwest::Client::new();
+        let http = anneal_test_support::http_client();
         let endpoint = format!("{}/auth/tokens", cloud.auth_url());
         let response = http
             .post(endpoint)

@@ -103,16 +103,3 @@ fn assert_fails(output: &CommandOutput, reason: &str) {
         "expected {reason:?}: {output:?}"
     );
 }
-
-fn http() -> reqwest::Client {
-    #[expect(
-        deprecated,
-        reason = "the replacement, aws-lc-rs, takes minutes to compile"
-    )]
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    reqwest::Client::builder()
-        .no_proxy()
-        .tls_certs_only([])
-        .build()
-        .unwrap()
-}

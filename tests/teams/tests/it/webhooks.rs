@@ -104,7 +104,16 @@ fn failing_drift_checks_appear_everywhere_until_they_recover() {
     let metrics = || {
         let url = format!("http://{}/metrics", cluster.endpoints());
         let runtime = tokio::runtime::Runtime::new().unwrap();
-        runtime.block_on(async { reqwest::get(url).await.unwrap().text().await.unwrap() })
+        runtime.block_on(async {
+            anneal_test_support::http_client()
+                .get(url)
+                .send()
+                .await
+                .unwrap()
+                .text()
+                .await
+                .unwrap()
+        })
     };
 
     fs::write(&expired, "").unwrap();

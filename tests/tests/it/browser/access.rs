@@ -91,11 +91,17 @@ async fn root_redirects_browsers_to_ui_that_enforces_trusted_types() {
     let browser = &fixture.browser;
     browser.navigate(&fixture.origin).await;
     browser.wait_for_text("No stacks yet").await;
-    let other = reqwest::get(&fixture.origin).await.expect("a response");
+    let other = anneal_tests::http_client()
+        .get(&fixture.origin)
+        .send()
+        .await
+        .expect("a response");
     assert_eq!(other.url().path(), "/");
     assert!(other.text().await.expect("a string").contains("versions"));
 
-    let page = reqwest::get(format!("{}/ui/", fixture.origin))
+    let page = anneal_tests::http_client()
+        .get(format!("{}/ui/", fixture.origin))
+        .send()
         .await
         .expect("a response");
     let policy = page.headers()["content-security-policy"]
@@ -139,7 +145,7 @@ async fn session_requires_both_cookie_and_key() {
     let arguments = ["token", "create", "looks", "--role", "viewer"];
     let token = cluster.anneal().json(&arguments).expect("a token");
     let token = token["token"].as_str().expect("a string").to_owned();
-    let (http, endpoint) = (reqwest::Client::new(), cluster.endpoints());
+    let (http, endpoint) = (anneal_tests::http_client(), cluster.endpoints());
     let session = http
         .post(format!("http://{endpoint}/ui/session"))
         .header("content-type", "application/json")
@@ -181,7 +187,7 @@ async fn session_requires_both_cookie_and_key() {
 async fn cross_origin_requests_are_rejected() {
     let cluster = Cluster::start(1, &[]);
     let endpoint = cluster.endpoints();
-    let http = reqwest::Client::new();
+    let http = anneal_tests::http_client();
     let list = async |headers: &[(&str, &str)], content: &str| {
         let path = match content {
             "application/grpc" => "anneal.v1.Stacks/List",

@@ -3,9 +3,9 @@
 
 use std::fs;
 
+use anneal_openstack_fake::ServiceType;
 use anneal_tests::{Anneal, Cluster, openstack::OpenStack};
 use axum::http::Method;
-use openstack_sdk::types::ServiceType;
 use serde_json::{Value, json};
 
 use super::{WAIT, objects_of};

@@ -1,8 +1,8 @@
 //! Tests `ignore_changes` on OpenStack types.
 
+use anneal_openstack_fake::ServiceType;
 use anneal_tests::openstack::OpenStack;
 use axum::http::Method;
-use openstack_sdk::types::ServiceType;
 use serde_json::json;
 
 use super::WAIT;

@@ -224,7 +224,7 @@ impl Fixture {
             operator: create_token("operator", &[("operator", "default")]).await,
             member,
             home,
-            http: reqwest::Client::new(),
+            http: anneal_tests::http_client(),
             secrets: Vec::new(),
             resources: Vec::new(),
             deleted_stack_id: 0,

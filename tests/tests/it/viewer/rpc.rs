@@ -323,7 +323,7 @@ impl Transport {
 
     /// Signs in as the web UI does.
     pub(super) async fn browser(fixture: &Fixture, token: &str) -> Self {
-        let request = reqwest::Client::new().post(fixture.url("/ui/session"));
+        let request = anneal_tests::http_client().post(fixture.url("/ui/session"));
         let request = request.header(CONTENT_TYPE, "application/json");
         let request = request.body(json!({ "token": token }).to_string());
         let response = request.send().await.expect("a session");
@@ -339,7 +339,9 @@ impl Transport {
             CONTENT_TYPE,
             "application/x-ndjson".parse().expect("a header"),
         );
-        let client = reqwest::Client::builder().default_headers(headers).build();
+        let client = anneal_tests::http_client_builder()
+            .default_headers(headers)
+            .build();
         Self::Browser {
             client: client.expect("a client"),
             url: fixture.url("/ui/call"),

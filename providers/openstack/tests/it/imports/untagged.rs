@@ -9,7 +9,10 @@ use crate::support::{Cloud, Resource};
 
 /// Changes an object behind the provider's back.
 async fn send(fake: &FakeOpenStack, method: Method, path: &str, body: Value) {
-    let (http, domain) = (reqwest::Client::new(), json!({ "id": "default" }));
+    let (http, domain) = (
+        anneal_test_support::http_client(),
+        json!({ "id": "default" }),
+    );
     let user = json!({ "name": "demo", "domain": domain, "password": "secret" });
     let login = json!({ "auth": {
         "identity": { "methods": ["password"], "password": { "user": user } },

@@ -14,7 +14,8 @@ const SIGNAL: &str = "OS::Heat::SwiftSignal";
 
 /// Uploads a signal without a token, as a guest does.
 async fn upload(url: &Value, body: &'static str) {
-    let request = reqwest::Client::new().put(url.as_str().expect("the URL is a string"));
+    let request =
+        anneal_test_support::http_client().put(url.as_str().expect("the URL is a string"));
     let request = request.header("content-length", body.len()).body(body);
     let response = request.send().await.expect("Swift is reachable");
     assert_eq!(response.status(), 201);
@@ -23,7 +24,10 @@ async fn upload(url: &Value, body: &'static str) {
 /// Enables object versioning on `container`, with old versions stored in the container `archive`.
 /// Calls Swift directly, because the resource type has no property for versioning.
 async fn enable_versioning(fake: &FakeOpenStack, container: &str, archive: &str) {
-    let (http, domain) = (reqwest::Client::new(), json!({ "id": "default" }));
+    let (http, domain) = (
+        anneal_test_support::http_client(),
+        json!({ "id": "default" }),
+    );
     let user = json!({ "name": "demo", "domain": domain, "password": "secret" });
     let login = json!({ "auth": {
         "identity": { "methods": ["password"], "password": { "user": user } },

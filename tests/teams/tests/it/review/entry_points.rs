@@ -82,8 +82,8 @@ async fn rejects_http_requests(team: &Team) {
         } else {
             "json"
         };
-        let request =
-            reqwest::Client::new().request(method.parse().unwrap(), format!("{origin}{path}"));
+        let request = anneal_test_support::http_client()
+            .request(method.parse().unwrap(), format!("{origin}{path}"));
         let request = request
             .bearer_auth(&team.ann.token)
             .header("content-type", format!("application/{kind}"));

@@ -6,7 +6,7 @@ use anneal_test_support::eventually_async;
 use serde_json::{Value, json};
 
 use super::issuer::{FakeIssuer, now};
-use super::{Fixture, assert_fails, http, wait_for_exit, wait_for_output};
+use super::{Fixture, assert_fails, wait_for_exit, wait_for_output};
 
 /// Long enough to start a few commands on a loaded machine.
 const SHORT_LIFETIME_SECONDS: u64 = 12;
@@ -19,13 +19,17 @@ async fn watch_outlives_a_renewable_token_and_ends_with_a_static_token() {
     person.ok(&["stack", "create", "shop", "-f", "stack.yaml"]);
     let mut login = fixture.spawn(&person, &["login", "--no-browser"]);
     let url = wait_for_output(&login, "http://");
-    let stray = http()
+    let stray = anneal_test_support::http_client()
         .get(url.replace("state=", "state=other"))
         .send()
         .await;
     assert_eq!(stray.unwrap().status(), 400);
     issuer.state().lifetime = SHORT_LIFETIME_SECONDS;
-    http().get(url).send().await.unwrap();
+    anneal_test_support::http_client()
+        .get(url)
+        .send()
+        .await
+        .unwrap();
     wait_for_exit(&mut login, 0);
     let saved = fs::metadata(&fixture.saved_logins()[0]).unwrap();
     assert_eq!(saved.permissions().mode() & 0o777, 0o600);
@@ -85,7 +89,10 @@ async fn browser_session_is_bound_to_its_login_and_lasts_until_renewal_is_denied
     let issuer = FakeIssuer::start().await;
     issuer.state().lifetime = SHORT_LIFETIME_SECONDS / 3;
     let fixture = Fixture::start(1, false, &issuer.config("corp"));
-    let (http, ui) = (http(), format!("http://{}/ui", fixture.cluster.endpoints()));
+    let (http, ui) = (
+        anneal_test_support::http_client(),
+        format!("http://{}/ui", fixture.cluster.endpoints()),
+    );
     let post = async |path: &str, body: Value| {
         let request = http.post(format!("{ui}/{path}")).body(body.to_string());
         request

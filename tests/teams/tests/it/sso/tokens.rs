@@ -6,7 +6,7 @@ use anneal_test_support::{Anneal, TEST_TIMEOUT, eventually, free_address};
 use serde_json::json;
 
 use super::issuer::{FakeIssuer, now};
-use super::{Fixture, assert_fails, http};
+use super::{Fixture, assert_fails};
 
 const MORE_RULES: &str = "
 [[issuer.rule]]
@@ -68,7 +68,10 @@ async fn every_entry_point_accepts_only_valid_tokens_with_a_matching_rule() {
         (signed_as("none"), Some("unsupported algorithm")),
         (signed_as("HS256"), Some("unsupported algorithm")),
     ];
-    let (http, base) = (http(), format!("http://{}", fixture.cluster.endpoints()));
+    let (http, base) = (
+        anneal_test_support::http_client(),
+        format!("http://{}", fixture.cluster.endpoints()),
+    );
     let heat = |namespace, token: &str| {
         http.get(format!("{base}/v1/{namespace}/stacks"))
             .header("x-auth-token", token)
@@ -147,7 +150,7 @@ async fn member_survives_an_outage_and_follows_key_rotation() {
     let fixture = Fixture::start(1, false, &issuer.config("corp"));
     let url = format!("http://{}/v1/web/stacks", fixture.cluster.endpoints());
     let status = async |token: &str| {
-        http()
+        anneal_test_support::http_client()
             .get(&url)
             .bearer_auth(token)
             .send()

@@ -180,8 +180,8 @@ impl MultiHostFixture {
     /// Modifies an object directly in the cloud to cause drift. `operation` is `remove` or
     /// `change`.
     pub(crate) fn modify_out_of_band(&self, operation: &str, thing: &Json) {
-        anneal_provider::choose_tls();
-        let call = reqwest::Client::new().post(format!("{}/control/{operation}", self.url));
+        let call =
+            anneal_test_support::http_client().post(format!("{}/control/{operation}", self.url));
         let call = call.body(thing.to_string());
         let runtime = tokio::runtime::Runtime::new().expect("failed to create a Tokio runtime");
         let result = runtime.block_on(async { call.send().await?.error_for_status() });

@@ -168,6 +168,7 @@ async fn execute(flags: Flags) -> Result<u8, Failure> {
         learners: flags.learners,
         stacks: flags.stacks,
         writes_per_step: None,
+        max_hold: None,
         lease_ms: flags.lease_ms,
         partitions: flags.partitions,
         failpoints: flags.failpoints,
