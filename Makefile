@@ -36,18 +36,14 @@ ALL = --locked --workspace --all-features
 
 # Settings that shorten builds. `EXTRA_CFLAGS` omits jemalloc's debug info. `MALLOC_CONF` lets rustc
 # use huge pages, and is not exported because `anneal` reads the same variable.
-BUILD = EXTRA_CFLAGS=-g0 MALLOC_CONF=thp:always,metadata_thp:always $(CARGO) build
+FASTER = EXTRA_CFLAGS=-g0 MALLOC_CONF=thp:always,metadata_thp:always
+BUILD = $(FASTER) $(CARGO) build
 
 # Prints the cost of a cold build if nothing was built with this profile yet. Usage: PROFILE
 first-build = @[ -d "$(CARGO_TARGET_DIR)/$(1)/deps" ] || echo "This is the first build. $(COST_$(1))"
 COST_debug = make test takes about half an hour on two slow cores.
 COST_demo = The demo takes about 15 minutes on two slow cores.
 COST_release = A release build takes about 70 minutes of CPU time on slow cores.
-
-# To start quickly, the demo uses an unoptimized build without optional features, unless a release
-# binary already exists.
-DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
-DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features --features server)
 
 .PHONY: $(shell sed -nE 's,^([a-z][a-z/-]*):.*,\1,p' $(MAKEFILE_LIST))
 
@@ -125,10 +121,12 @@ test: TIER = $(if $(CRATE)$(ONLY),all,test)
 test-all: TIER = all
 # The tests that neither `make verify` nor `make test` runs.
 test-rest: TIER = rest
+test-long: TIER = long
 
 test: ## Run the unit and in-process tests and the main end-to-end tests, or any that you select (CRATE=node ONLY=members::)
-test-all: ## Run every test, including the browser tests, chaos runs and long simulations
-test test-all test-rest: test-setup
+test-all: ## Run every test, including the browser tests, chaos runs and simulations
+test-long: ## Repeat the simulations, chaos runs and property tests with all their seeds and at full size (CRATE, ONLY)
+test test-all test-rest test-long: test-setup
 	@CARGO="$(CARGO)" python3 -B tests/runner $(TIER) --crates "$$CRATE" --only "$$ONLY"
 
 test-setup:
@@ -154,13 +152,18 @@ openstack-cloud:
 check: test-setup ## Run formatting, clippy, the fast tests of changed crates and ten end-to-end tests (BASE=main compares with another commit)
 	@CARGO="$(CARGO)" scripts/check.sh "$$BASE"
 
+# Rustdoc needs every crate checked. With the environment that `cargo clippy -- -Dwarnings` sets, Cargo
+# reuses Clippy's results. Should that environment change, the crates are only checked twice.
+AS_CLIPPY = RUSTC_WORKSPACE_WRAPPER="$$(rustc --print sysroot)/bin/clippy-driver" CLIPPY_ARGS=-Dwarnings__CLIPPY_HACKERY__
+
 verify: ## Check formatting, clippy, web UI types, architecture rules, docs and the code map, without changing files
 	@scripts/setup.sh node-typescript
 	@$(CARGO) fmt --all --check
 	$(call first-build,debug)
 	@tsc --project interfaces/ui
-	@$(CARGO) clippy $(ALL) --all-targets -- -D warnings
-	@RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(ALL) --no-deps --document-private-items --quiet
+	@$(FASTER) $(CARGO) clippy $(ALL) --all-targets -- -Dwarnings
+	@$(FASTER) $(AS_CLIPPY) RUSTDOC="$(CURDIR)/scripts/rustdoc-check.sh" RUSTDOCFLAGS="-D warnings" \
+		$(CARGO) doc $(ALL) --no-deps --document-private-items --quiet
 	@$(CARGO) test --locked --all-features -p anneal-test-architecture -p anneal-test-features --tests
 	@echo "verify: all checks passed"
 
@@ -168,17 +171,17 @@ fix: setup ## Apply rustfmt and clippy fixes
 	@$(CARGO) fmt --all
 	@$(CARGO) clippy --fix --allow-dirty --allow-staged --workspace --all-targets
 
-demo: ## Run the demo: create a stack, update it, repair drift, recover from a crash, and survive the loss of a host
-	$(call first-build,$(DEMO))
-	@scripts/setup.sh curl
-	@$(BUILD) --profile $(DEMO) --locked -p anneal --bin anneal $(DEMO_FEATURES)
-	@scripts/demo.sh "$(CARGO_TARGET_DIR)/$(DEMO)"
+demo: ## Run the demo: three members apply stacks, lose their leader's host, repair drift, and clean up
+	@bin=$$(scripts/demo-binary.sh) && scripts/demo.sh "$$bin"
 
 demo-aws: ## Run the demo with the Terraform AWS provider against a local AWS mock
-	$(call first-build,$(DEMO))
 	@scripts/setup.sh curl
-	@$(BUILD) --profile $(DEMO) --locked -p anneal --bin anneal $(DEMO_FEATURES) --features openpgp
-	@scripts/demo-aws.sh "$(CARGO_TARGET_DIR)/$(DEMO)" "$(CARGO_TARGET_DIR)/demo-aws"
+	@bin=$$(scripts/demo-binary.sh openpgp) && scripts/demo-aws.sh "$$bin" "$(CARGO_TARGET_DIR)/demo-aws"
+
+# An unoptimized binary without optional features, which is the quickest to build from nothing.
+demo-binary: setup
+	$(call first-build,demo)
+	@$(BUILD) --profile demo --locked -p anneal --bin anneal --no-default-features --features "server $(FEATURES)"
 
 demo-openstack: openstack-cloud setup ## Run the demo on the OpenStack cloud set in the environment (IMAGE=tiny FLAVOR=m1.nano PUBLIC_NETWORK=public)
 	$(call first-build,release)
@@ -195,7 +198,7 @@ audit: debug-binary ## Run random histories through the CLI, and check every clo
 
 chaos-build: setup
 	@$(BUILD) --release --locked -p anneal --bin anneal --features failpoints
-	@$(BUILD) --release --locked -p anneal-tests --bin cloud --bin chaos
+	@$(BUILD) --release --locked -p anneal-tests -p anneal-test-tools --bin cloud --bin chaos
 	@$(BUILD) --release --locked -p anneal-test-provider
 	@mkdir -p "$(CHAOS_DIR)"
 	@cd "$(CARGO_TARGET_DIR)/release" && cp anneal cloud chaos terraform-provider-rehearsal "$(CHAOS_DIR)"
@@ -234,8 +237,8 @@ semver: ## Check the public Rust API against the last release with cargo-semver-
 	@scripts/setup.sh git python3
 	@CARGO="$(CARGO)" scripts/semver.sh
 
-mutants: setup ## Run mutation tests: the tests must detect every injected bug (ONLY=name,name)
-	@$(BUILD) --locked -p anneal-tests --bin mutants
+mutants: setup ## Run mutation tests: the tests, as CI runs them, must detect every injected bug (ONLY=name,name)
+	@$(BUILD) --locked --all-features -p anneal-test-tools -p anneal-test-features --bin mutants
 	@"$(CARGO_TARGET_DIR)/debug/mutants" $(if $(ONLY),--only "$(ONLY)") --directory "$(CARGO_TARGET_DIR)/mutants" \
 		--report "$(CARGO_TARGET_DIR)/mutants.json"
 
@@ -256,7 +259,7 @@ sim: setup ## Run randomized simulations of the state machine and the dispatcher
 
 soak: setup ## Run three members under load for SOAK=30 minutes, and check for memory, disk and file descriptor leaks
 	@$(BUILD) --release --locked -p anneal --bin anneal
-	@$(CARGO) run --release --locked -p anneal-tests --bin soak -- --minutes $(SOAK) --report "$(CARGO_TARGET_DIR)/soak.json"
+	@$(CARGO) run --release --locked -p anneal-test-tools --bin soak -- --minutes $(SOAK) --report "$(CARGO_TARGET_DIR)/soak.json"
 
 storm: setup ## Stress-test proposals, log purges and checkpoints for STORM=150 seconds
 	@ANNEAL_STORM_SECONDS=$(STORM) $(CARGO) test --release --locked -p anneal-node --test it -- storm:: --nocapture
@@ -399,7 +402,7 @@ release-binary: setup
 bench/main: release-binary ## Run the main benchmarks (N=100000 resources)
 	@$(CARGO) run --release --locked -p anneal-bench -- --resources $(N)
 
-bench/release: build ## Compare wall time, CPU time and memory with a release (RELEASE=0.3.0 N=100000)
+bench/release: build ## Compare wall time, CPU time and memory with a release (RELEASE=0.4.0 N=100000)
 	@released=$$(scripts/released.sh) && $(CARGO) run --release --locked -p anneal-bench -- compare --released "$$released" --resources $(N)
 
 bench/curves: release-binary ## Measure and plot how each operation scales with graph shape and size (SIZES=1000,10000,100000)

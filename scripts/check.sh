@@ -35,5 +35,5 @@ git diff --quiet "$base" -- Cargo.toml Cargo.lock ||
 
 "$cargo" fmt --all --check
 # Cargo skips the crates that the change does not affect.
-"$cargo" clippy --locked --workspace --all-features --all-targets -- -D warnings
+"$cargo" clippy --locked --workspace --all-features --all-targets -- -Dwarnings
 exec python3 -B "$(dirname "$0")/../tests/runner" check --crates "$crates tests/architecture"

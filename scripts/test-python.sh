@@ -9,6 +9,8 @@ ANNEAL_BINARY=$(realpath -e "$1")
 cd "$(dirname "$0")/.."
 python=$(scripts/venv.sh test)
 export ANNEAL_BINARY PYTHONPATH=$PWD/python/src PYTHONDONTWRITEBYTECODE=1
+# The tests start hundreds of programs, each of which would compile the package again.
+"$python" -m compileall -q --invalidation-mode checked-hash python/src
 
 # Runs one file, and prints its output in one piece. A hung test fails its file after 15 minutes,
 # instead of blocking the whole run.

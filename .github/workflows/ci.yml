@@ -17,13 +17,26 @@ jobs:
       image: rust:1.95-bookworm
       # The tests create namespaces, and expect an init process to reap orphans.
       options: --init --privileged
+    env:
+      CARGO_TARGET_DIR: /var/cache/anneal/target
+      # RocksDB is compiled once, into `anneal/rocksdb` below this directory.
+      XDG_CACHE_HOME: /var/cache
     steps:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
+      - uses: actions/cache@v5
+        with:
+          path: |
+            /usr/local/cargo/registry
+            /var/cache/anneal
+          key: test-1.95-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'node/store/build.rs') }}
+          restore-keys: test-1.95-
       - run: .ci/run
+      # A new checkout recompiles the workspace anyway, so only the dependencies are worth saving.
+      - run: cargo clean --locked --workspace
 
   compatibility:
     runs-on: ubuntu-24.04

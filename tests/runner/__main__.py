@@ -23,26 +23,33 @@ from tiers import Tiers, contains
 SETUP = Path(__file__).resolve().parents[2] / "scripts/setup.sh"
 # Most tests wait for other processes, so more tests than cores run at a time.
 SLOTS_PER_CORE = 3
+SLOTS_PER_IDLE_CORE = 5
 # Beyond this many tests at a time, the members that they start need too much memory.
 MAX_SLOTS = 24
 PROGRESS_SECONDS = 30
 
 
+def choose_slots(requested: int | None) -> execution.Slots:
+    if requested is not None:
+        return execution.Slots(requested, requested)
+    cores = len(os.sched_getaffinity(0))
+    return execution.Slots(min(SLOTS_PER_CORE * cores, MAX_SLOTS), min(SLOTS_PER_IDLE_CORE * cores, MAX_SLOTS))
+
+
 def parse_arguments() -> argparse.Namespace:
-    slots = min(SLOTS_PER_CORE * len(os.sched_getaffinity(0)), MAX_SLOTS)
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("tier", choices=["check", "test", "rest", "all"])
+    parser.add_argument("tier", choices=["check", "test", "rest", "all", "long"])
     parser.add_argument("--crates", default="", help="directories, separated by spaces (default: all)")
     parser.add_argument("--only", default="", help="selects the tests whose name contains this text")
     parser.add_argument("--module", action="append", default=[], help="selects a module of the integration tests")
-    parser.add_argument("--slots", type=int, default=os.environ.get("RUST_TEST_THREADS", slots), help="tests at a time")
+    parser.add_argument("--slots", type=int, default=os.environ.get("RUST_TEST_THREADS"), help="tests at a time")
     return parser.parse_args()
 
 
 def build(arguments: argparse.Namespace, workspace: Workspace, tiers: Tiers) -> list[Test]:
     """Builds the selected crates, and returns their tests of all tiers."""
     crates = sorted({crate for name in arguments.crates.split() for crate in workspace.resolve(name)})
-    crates = crates or workspace.crates
+    crates = tiers.crates(arguments.tier, crates or workspace.crates)
     tiers.check_names(workspace.crates, [], [])
     tests = [*workspace.build_tests(crates), *workspace.doctests(crates)]
     suites = [crate for crate in tiers.check if arguments.tier == "check" and crate not in crates]
@@ -69,12 +76,12 @@ def prepare(tests: list[Test], workspace: Workspace, tiers: Tiers) -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
 
 
-def run(tests: list[Test], tiers: Tiers, slots: int, target: Path) -> list[execution.Result]:
+def run(tests: list[Test], tiers: Tiers, tier: str, slots: execution.Slots, target: Path) -> list[execution.Result]:
     results, reported = [], time.monotonic()
     with (
         (target / "test.log").open("w", buffering=1, encoding="utf-8") as log,
         tempfile.TemporaryDirectory(prefix="running-tests-", dir=target) as logs,
-        contextlib.closing(execution.run(tests, tiers, slots, Path(logs))) as finished,
+        contextlib.closing(execution.run(tests, tiers, tier, slots, Path(logs))) as finished,
     ):
         for result in finished:
             results.append(result)
@@ -100,10 +107,10 @@ def main() -> int:
     prepare(tests, workspace, tiers)
     built = time.monotonic()
     print(f"Running {len(tests)} tests, slow ones first. Output: {workspace.target}/test.log", flush=True)
-    results = run(tests, tiers, arguments.slots, workspace.target)
+    results = run(tests, tiers, arguments.tier, choose_slots(arguments.slots), workspace.target)
     print(f"\nBuilt in {built - started:.0f} s, and ran in {time.monotonic() - built:.0f} s.\n")
-    left_out = [] if arguments.tier == "rest" else [it for it in candidates if not tiers.includes(arguments.tier, it)]
-    print(report.summary(results, left_out, tiers))
+    left_out = [test for test in candidates if not tiers.includes(arguments.tier, test)]
+    print(report.summary(results, [] if arguments.tier in ("rest", "long") else left_out, tiers))
     return 101 if any(result.outcome == "failed" for result in results) else 0
 
 

@@ -14,6 +14,9 @@ CARGO = os.environ.get("CARGO", "cargo")
 FEATURES_PACKAGE = "anneal-test-features"
 FLAGS = ("--locked", "--all-features", "-p", FEATURES_PACKAGE)
 
+# The Makefile's `FASTER`, which explains these variables.
+BUILD_SETTINGS = {"EXTRA_CFLAGS": "-g0", "MALLOC_CONF": "thp:always,metadata_thp:always"}
+
 
 class UsageError(Exception):
     """The arguments or the list of tiers are wrong."""
@@ -40,8 +43,9 @@ class Test:
         return f"{self.crate} {self.name}"
 
 
-def output(*command: str) -> str:
-    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+def output(*command: str, settings: dict[str, str] | None = None) -> str:
+    environment = {**os.environ, **(settings or {})}
+    return subprocess.run(command, env=environment, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
 def list_tests(*command: str) -> list[str]:
@@ -80,13 +84,14 @@ class Workspace:
         return [*FLAGS, *(f"--package={self.packages[crate]}" for crate in crates)]
 
     def build_binaries(self, crates: list[str]) -> None:
-        subprocess.run([CARGO, "build", *self.select(crates), "--bins"], check=True)
+        output(CARGO, "build", *self.select(crates), "--bins", settings=BUILD_SETTINGS)
 
     def build_tests(self, crates: list[str], targets: str = "--tests") -> Iterator[Test]:
         if not crates:
             return
         json_flag = "--message-format=json-render-diagnostics"
-        for line in output(CARGO, "test", *self.select(crates), targets, "--no-run", json_flag).splitlines():
+        build = (CARGO, "test", *self.select(crates), targets, "--no-run", json_flag)
+        for line in output(*build, settings=BUILD_SETTINGS).splitlines():
             artifact = json.loads(line)
             if (program := artifact.get("executable")) and artifact["profile"]["test"]:
                 crate, is_integration = crate_of(artifact["manifest_path"]), artifact["target"]["kind"] == ["test"]

@@ -12,12 +12,14 @@ from pathlib import Path
 from typing import Literal
 
 from cargo import Test
+from load import IdleCpu
 from tiers import Group, Tiers
 
 # A test that runs for this long has hung. The slowest tests take a few minutes on a busy machine.
 TIMEOUT_SECONDS = 1800
 # Most unit tests finish within a few of these intervals.
 POLL_SECONDS = 0.005
+LOWEST_PRIORITY = ("nice", "-n", "19")
 
 Outcome = Literal["passed", "failed", "skipped"]
 
@@ -34,16 +36,17 @@ class Result:
 
 
 class Process:
-    def __init__(self, test: Test, group: Group | None, log: Path) -> None:
+    def __init__(self, test: Test, group: Group | None, repetitions: str, log: Path) -> None:
         self.test, self.group, self.log = test, group, log
         self.skip_file = log.with_suffix(".skipped")
         self.started = time.monotonic()
+        variables = {"ANNEAL_TEST_SKIP_FILE": str(self.skip_file), "ANNEAL_TEST_REPETITIONS": repetitions}
         # A pipe would stay open for as long as any descendant of the test lives.
         with log.open("ab") as file:
             self.child = subprocess.Popen(
-                test.command,
+                (*LOWEST_PRIORITY, *test.command) if group and group.background else test.command,
                 cwd=test.crate,
-                env={**os.environ, "ANNEAL_TEST_SKIP_FILE": str(self.skip_file)},
+                env={**os.environ, **variables},
                 stdin=subprocess.DEVNULL,
                 stdout=file,
                 stderr=file,
@@ -98,36 +101,54 @@ def record_signals() -> list[int]:
 
 
 def slots_of(group: Group | None) -> int:
-    return group.slots if group else 1
+    if group is None:
+        return 1
+    return 0 if group.background else group.slots
 
 
-def run(tests: list[Test], tiers: Tiers, slots: int, logs: Path) -> Generator[Result, None, None]:
+@dataclass(frozen=True)
+class Slots:
+    always: int
+    # The limit while the running tests leave the CPUs idle.
+    when_idle: int
+
+
+def run(tests: list[Test], tiers: Tiers, tier: str, slots: Slots, logs: Path) -> Generator[Result, None, None]:
     """Starts the groups in the order of `tiers`, and then the other tests. Yields each result."""
     queues: dict[Group | None, list[tuple[int, Test]]] = {group: [] for group in [*tiers.groups, None]}
     for number, test in enumerate(tests):
         queues[tiers.group(test)].append((number, test))
     running: list[Process] = []
 
-    def start_tests() -> None:
+    def used_slots() -> int:
+        return sum(slots_of(process.group) for process in running)
+
+    def start_tests(limit: int) -> None:
         for group, queue in queues.items():
             while queue and not (group and sum(other.group is group for other in running) == group.at_once):
                 # Wait for enough slots. Starting smaller tests instead would starve this one.
-                if running and slots_of(group) + sum(slots_of(other.group) for other in running) > slots:
+                used = used_slots()
+                if used and slots_of(group) and used + slots_of(group) > limit:
                     return
                 number, test = queue.pop(0)
-                running.append(Process(test, group, logs / f"{number}-{test.name[:200]}.log"))
+                log = logs / f"{number}-{test.name[:200]}.log"
+                running.append(Process(test, group, tiers.repetitions(tier, test), log))
 
     signals = record_signals()
+    cpu = IdleCpu()
     try:
-        start_tests()
+        start_tests(slots.always)
         while running:
             time.sleep(POLL_SECONDS)
             if signals:
                 raise SystemExit(128 + signals[0])
+            if cpu.was_idle():
+                # One more slot at a time, because the waiting tests will need the CPU again.
+                start_tests(min(used_slots() + 1, slots.when_idle))
             for process in running.copy():
                 if result := process.poll():
                     running.remove(process)
-                    start_tests()
+                    start_tests(slots.always)
                     yield result
     finally:
         for process in running:

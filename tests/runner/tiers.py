@@ -28,7 +28,11 @@ def is_selection(value: object) -> bool:
 
 
 def contains(selection: Selection, test: Test) -> bool:
-    return test.kind == "integration" and any(matches(name, test) for name in selection.get(test.crate, []))
+    return test.kind == "integration" and lists(selection, test)
+
+
+def lists(selection: Selection, test: Test) -> bool:
+    return any(matches(name, test) for name in selection.get(test.crate, []))
 
 
 def matches(name: str, test: Test) -> bool:
@@ -44,6 +48,7 @@ class Group:
     packages: list[str] = field(default_factory=list)
     slots: int = 1
     at_once: int | None = None
+    background: bool = False
     target: str = "test-all"
 
     def __post_init__(self) -> None:
@@ -51,6 +56,8 @@ class Group:
         require(is_list(self.packages), f"`packages` of '{self.name}' must be a list of names")
         for number in (self.slots, 1 if self.at_once is None else self.at_once):
             require(isinstance(number, int) and number > 0, f"`slots` and `at_once` of '{self.name}' must be 1 or more")
+        require(self.background in (False, True), f"`background` of '{self.name}' must be true or false")
+        require(not self.background or bool(self.at_once), f"the background group '{self.name}' needs `at_once`")
         is_verified = self.target == "verify" and list(self.tests) == [VERIFIED_CRATE]
         require(self.target == "test-all" or is_verified, f"`make {self.target}` does not run '{self.name}'")
 
@@ -61,10 +68,13 @@ class Tiers:
     check: Selection
     test: Selection
     groups: list[Group]
+    # The tests that `make test-long` repeats with more seeds, cases or rounds, including unit tests.
+    long: Selection = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         require(is_list(self.binaries), "`binaries` must be a list of crates")
-        require(all(map(is_selection, (self.check, self.test))), "[check] and [test] must map crates to lists of names")
+        selections = (self.check, self.test, self.long)
+        require(all(map(is_selection, selections)), "[check], [test] and [long] must map crates to lists of names")
 
     @classmethod
     def read(cls) -> "Tiers":
@@ -91,8 +101,24 @@ class Tiers:
                 return self.target(test) == "test"
             case "rest":
                 return self.target(test) == "test-all"
+            case "long":
+                return lists(self.long, test)
             case _:
                 return True
+
+    def crates(self, tier: str, crates: list[str]) -> list[str]:
+        """Leaves out the crates that have no test in the tier, so that they are not built."""
+        if tier == "long":
+            return [crate for crate in crates if crate in self.long]
+        if tier in ("test", "rest") and any(group.target == "verify" for group in self.groups):
+            return [crate for crate in crates if crate != VERIFIED_CRATE]
+        return crates
+
+    def repetitions(self, tier: str, test: Test) -> str:
+        """Returns the value of `ANNEAL_TEST_REPETITIONS`, which `tests/support/src/repetitions.rs` reads."""
+        if not lists(self.long, test):
+            return "unlisted"
+        return "long" if tier == "long" else "short"
 
     def needs_binaries(self, test: Test) -> bool:
         """Whether the test is in an end-to-end suite. Such a suite is in a group as a whole."""
@@ -102,10 +128,11 @@ class Tiers:
     def check_names(self, crates: list[str], built: list[str], tests: list[Test]) -> None:
         """Rejects a name that matches nothing, so that a renamed test cannot silently leave its tier."""
         binaries: Selection = {crate: [] for crate in self.binaries}
-        for selection in (binaries, self.check, self.test, *(group.tests for group in self.groups)):
+        for selection in (binaries, self.check, self.test, self.long, *(group.tests for group in self.groups)):
             for crate, names in selection.items():
                 if crate not in crates:
                     raise UsageError(f"{PATH} names the crate '{crate}', which does not exist")
                 for name in names if crate in built else []:
-                    if not any(contains({crate: [name]}, test) for test in tests):
-                        raise UsageError(f"{PATH} names '{name}', but {crate} has no such integration test")
+                    is_in, kind = (lists, "test") if selection is self.long else (contains, "integration test")
+                    if not any(is_in({crate: [name]}, test) for test in tests):
+                        raise UsageError(f"{PATH} names '{name}', but {crate} has no such {kind}")

@@ -17,7 +17,7 @@ use std::{
 };
 
 use anneal_node::{Member, replica::LogLimits, replica::ProposeError};
-use anneal_test_support::{TEST_TIMEOUT, eventually_async, free_address};
+use anneal_test_support::{TEST_TIMEOUT, eventually_async, free_address, repetitions};
 use tokio::task::JoinSet;
 
 use crate::cluster::{FIRST_FAKE_MEMBER, config, register, start, until_leading, until_voters};
@@ -35,9 +35,6 @@ const CHECKPOINT_ENTRIES: u64 = 300;
 
 /// Maximum number of restarts while waiting for a checkpoint to be installed.
 const MAX_RESTARTS: u64 = 20;
-
-/// Default test duration in seconds.
-const DEFAULT_SECONDS: u64 = 10;
 
 fn limits() -> LogLimits {
     LogLimits {
@@ -98,7 +95,7 @@ fn have_same_state(one: &Member, other: &Member) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn members_survive_concurrent_purge_apply_and_install() {
     let seconds = std::env::var("ANNEAL_STORM_SECONDS");
-    let seconds = seconds.map_or(DEFAULT_SECONDS, |value| value.parse().expect("seconds"));
+    let seconds = seconds.map_or(repetitions(3, 10), |value| value.parse().expect("seconds"));
     let directories: Vec<_> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
     let first = Arc::new(member(directories[0].path(), &free_address(), &[]).await);
     until_leading(first.replica()).await;

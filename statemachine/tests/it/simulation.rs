@@ -9,11 +9,10 @@
 
 use anneal_simulation::{config::Config, dispatcher::SimDispatcher, harness};
 
-/// Default number of seeds, chosen to finish in well under two minutes on one core.
-const DEFAULT_SEEDS: u64 = 2_000;
+/// Number of seeds under `make test-long`, chosen to finish in well under two minutes on one core.
+const SEEDS: u64 = 2_000;
 
-/// Events that must occur at least once in a run of [`DEFAULT_SEEDS`] histories. This prevents the
-/// test from passing merely because a fault was never injected.
+/// Events that must occur at least once in a run of [`SEEDS`] histories.
 const REQUIRED_EVENTS: &[&str] = &[
     "a call overruns its deadline",
     "a certificate is revoked",
@@ -212,57 +211,51 @@ fn short_mixed_run_preserves_invariants() {
             _ => config,
         }
     };
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 20, make_config, random_leader);
     let required = [
         "a create is permitted",
         "an engine is lost after the effect",
     ];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 20, make_config, random_leader, &required);
 }
 
 #[test]
 fn imports_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_imports();
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
     let required = ["an import is requested", "an object is imported"];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 4, make_config, random_leader, &required);
 }
 
 #[test]
 fn equal_ids_in_different_scopes_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_scoped_ids();
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
     let required = ["a late physical id is recorded", "a create fails partway"];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 4, make_config, random_leader, &required);
 }
 
 #[test]
 fn renames_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_renames();
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
     let required = ["an instance moves to a renamed resource"];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 4, make_config, random_leader, &required);
 }
 
 #[test]
 fn cascading_replacements_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_replace_only_providers(seed);
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 2, make_config, random_leader);
     let required = ["a dependent is deleted in a cascade"];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 2, make_config, random_leader, &required);
 }
 
 #[test]
 fn deferred_instances_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_deferred_instances(seed);
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 8, make_config, random_leader);
     let required = [
         "a dependent's replacement is deferred",
         "a resource is deferred",
         "a stored row lists a removed dependency",
         "an instance is deferred",
     ];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 8, make_config, random_leader, &required);
 }
 
 /// Returns the settings of a run in which each log entry applies only one queued change.
@@ -297,9 +290,8 @@ fn assert_seeds_pass(seeds: &[u64], make_config: fn(u64) -> Config) {
 
 #[test]
 fn long_queues_preserve_invariants() {
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 40, with_long_queues, random_leader);
     let required = ["an ordered plan is applied in batches"];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 40, with_long_queues, random_leader, &required);
 }
 
 #[test]
@@ -336,15 +328,13 @@ fn permitted_replacement_includes_its_create() {
 #[test]
 fn calls_that_outlive_engines_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_calls_that_outlive_engines(seed);
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
     let required = ["a lost call is waited for", "a host is forgotten"];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 4, make_config, random_leader, &required);
 }
 
 #[test]
 fn signals_and_hooks_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_signals();
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
     let required = [
         "a post-create hook is cleared",
         "a post-delete hook is cleared",
@@ -357,21 +347,19 @@ fn signals_and_hooks_preserve_invariants() {
         "an instance is signalled",
         "a signal wait times out",
     ];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 4, make_config, random_leader, &required);
 }
 
 #[test]
 fn stack_operations_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_operations();
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
     let required = ["a stack is abandoned", "an object's health is marked"];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 4, make_config, random_leader, &required);
 }
 
 #[test]
 fn nothing_is_destroyed_without_consent() {
     let make_config = |seed| Config::from_seed(seed).before_permits().with_consent(seed);
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 8, make_config, random_leader);
     let required = [
         "a drift check falsely finds no object",
         "a provider falsely finds no object",
@@ -387,7 +375,7 @@ fn nothing_is_destroyed_without_consent() {
         "an approval destroys a stateful object",
         "an opt-in destroys a stateful object",
     ];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 8, make_config, random_leader, &required);
 }
 
 #[test]
@@ -397,7 +385,6 @@ fn nothing_changes_without_a_permit() {
             .up_to_newest_level()
             .with_consent(seed)
     };
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
     let required = [
         "a held deletion is approved",
         "a held replacement is approved",
@@ -407,7 +394,7 @@ fn nothing_changes_without_a_permit() {
         "a whole template replaces a hold",
         "an unproven leftover is deleted as shown",
     ];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 4, make_config, random_leader, &required);
 }
 
 #[test]
@@ -418,7 +405,6 @@ fn nothing_changes_without_a_permit_at_level_3() {
             .before_whole_templates()
             .with_consent(seed)
     };
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
     let required = [
         "a create is permitted",
         "a held cascade is approved",
@@ -436,13 +422,12 @@ fn nothing_changes_without_a_permit_at_level_3() {
         "the leftover of a failed create is deleted",
         "the recreation of a missing object is approved",
     ];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 4, make_config, random_leader, &required);
 }
 
 #[test]
 fn dictated_actions_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_dictated_actions(seed);
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 2, make_config, random_leader);
     let required = [
         "a delete waits for a step",
         "an update waits for its group",
@@ -452,13 +437,12 @@ fn dictated_actions_preserve_invariants() {
         "a skipped instance is not updated",
         "an update waits for a step",
     ];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 2, make_config, random_leader, &required);
 }
 
 #[test]
 fn chains_of_updates_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_chains(seed);
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 2, make_config, random_leader);
     let required = [
         "a chain of updates is assigned",
         "a follower fails",
@@ -469,7 +453,7 @@ fn chains_of_updates_preserve_invariants() {
         "a follower needs no update",
         "a follower succeeds",
     ];
-    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+    harness::check_seeds(SEEDS / 2, make_config, random_leader, &required);
 }
 
 #[test]
@@ -493,12 +477,5 @@ fn consent_regression_seeds_preserve_invariants() {
 
 #[test]
 fn random_histories_preserve_invariants() {
-    let (coverage, count) = harness::check_seeds(DEFAULT_SEEDS, Config::from_seed, random_leader);
-    if count >= DEFAULT_SEEDS {
-        assert_eq!(
-            coverage.missing(REQUIRED_EVENTS),
-            Vec::<&str>::new(),
-            "required events never occurred"
-        );
-    }
+    harness::check_seeds(SEEDS, Config::from_seed, random_leader, REQUIRED_EVENTS);
 }

@@ -7,6 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, set_hook, take_hook};
 use std::sync::Once;
 
 use anneal_statemachine::command::CommandKind;
+use anneal_test_support::repetitions;
 
 use super::config::Config;
 use super::coverage::Coverage;
@@ -168,30 +169,39 @@ fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// Runs `default_count` histories in sequence, or the seeds selected by the `ANNEAL_SIM_*`
-/// environment variables. Returns the combined coverage and the number of histories.
+/// An ordinary test run takes this fraction of the seeds of `make test-long`, at least.
+const SHORT_RUN_DIVISOR: u64 = 4;
+
+/// Runs histories in sequence, and asserts that each `required` event occurs in one of them. The
+/// events keep a test from passing merely because a fault was never injected.
+///
+/// `make test-long` runs `full_count` seeds. Other runs stop sooner, once every required event has
+/// occurred. The `ANNEAL_SIM_*` variables select other seeds; fewer than `full_count` of those may
+/// miss events.
 ///
 /// Panics at the first violation. If `ANNEAL_SIM_STORIES` is set, writes the trace of each failure
 /// to that directory and panics at the end instead.
 pub fn check_seeds(
-    default_count: u64,
+    full_count: u64,
     make_config: fn(u64) -> Config,
     dispatcher: DispatcherFactory,
-) -> (Coverage, u64) {
+    required: &[&str],
+) {
     let single_seed = env_number("ANNEAL_SIM_SEED");
     let first = single_seed
         .or_else(|| env_number("ANNEAL_SIM_FIRST"))
         .unwrap_or(0);
-    let count = if single_seed.is_some() {
-        1
-    } else {
-        env_number("ANNEAL_SIM_SEEDS").unwrap_or(default_count)
-    };
+    let selected = single_seed.map_or_else(|| env_number("ANNEAL_SIM_SEEDS"), |_| Some(1));
+    let least = selected.unwrap_or_else(|| repetitions(full_count / SHORT_RUN_DIVISOR, full_count));
+    let most = selected.unwrap_or(full_count);
     let trace_dir = std::env::var("ANNEAL_SIM_STORIES").ok();
     let mut coverage = Coverage::default();
     let (mut entries, mut failures) = (0, 0);
     let started = std::time::Instant::now();
-    for seed in first..first + count {
+    let mut count = 0;
+    while count < least || (count < most && !coverage.missing(required).is_empty()) {
+        let seed = first + count;
+        count += 1;
         match check_seed(seed, &make_config(seed), dispatcher) {
             Ok((run_coverage, length)) => {
                 coverage.add(&run_coverage);
@@ -227,5 +237,11 @@ pub fn check_seeds(
         "some seeds in {first}..{} failed",
         first + count
     );
-    (coverage, count)
+    if count >= full_count {
+        let missing = coverage.missing(required);
+        assert!(
+            missing.is_empty(),
+            "these events never occurred: {missing:?}"
+        );
+    }
 }

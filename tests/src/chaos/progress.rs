@@ -43,7 +43,12 @@ impl Run {
     /// Keeps the clients running until the cluster has acknowledged `settings.stacks` more writes.
     /// Also waits until the checkers have some replica reads and member status samples to examine.
     pub(super) async fn await_progress(&mut self) {
-        let target = self.acknowledged() + self.settings.stacks;
+        self.await_writes(self.acknowledged() + self.settings.stacks)
+            .await;
+    }
+
+    /// Like [`Self::await_progress`], until the current cluster has acknowledged `target` writes.
+    pub(super) async fn await_writes(&mut self, target: usize) {
         let began = Instant::now();
         let mut granted_at = None;
         while !self.stop.is_requested()

@@ -48,6 +48,9 @@ use crate::{
 const CHECKPOINT_ENTRIES: u64 = 300;
 pub(super) const KEEP_ENTRIES: u64 = 100;
 
+/// Number of acknowledged writes that even the shortest run gives to the checkers.
+const MIN_WRITES: usize = 24;
+
 /// Extra time that the cluster may take to recover from a member failure, beyond its lease and
 /// election timeouts, in milliseconds.
 const SLACK_MS: u64 = 1_000;
@@ -140,6 +143,7 @@ pub async fn run(settings: Settings, stop: Stop) -> Result<Report, Failure> {
         for fault in &planned {
             run.inject(fault).await?;
         }
+        run.await_writes(MIN_WRITES).await;
         run.retire_witnesses().await?;
         run.await_call_faults().await?;
         run.cloud.set_behaviour(&Behaviour::reliable()).await?;

@@ -67,6 +67,55 @@ fn each_crate_has_at_most_one_integration_test_binary() {
     );
 }
 
+/// Returns whether a Rust file at or below `path` declares a test.
+fn declares_tests(path: &Path) -> bool {
+    if let Ok(entries) = path.read_dir() {
+        return entries.flatten().any(|entry| declares_tests(&entry.path()));
+    }
+    let is_source = path.extension().is_some_and(|extension| extension == "rs");
+    let is_test = |line: &str| {
+        ["#[test]", "#[tokio::test"]
+            .iter()
+            .any(|it| line.trim().starts_with(it))
+    };
+    is_source && fs::read_to_string(path).unwrap().lines().any(is_test)
+}
+
+/// Without `test = false`, Cargo compiles a library twice, and links a program that runs nothing.
+/// With that setting, the library's unit tests would silently not run.
+#[test]
+fn only_libraries_with_unit_tests_have_a_test_program() {
+    let metadata = cargo(&["metadata", "--no-deps", "--format-version=1"]);
+    let metadata: Value = serde_json::from_str(&metadata).expect("cargo prints JSON");
+    let packages = metadata["packages"].as_array().expect("packages");
+    let targets = packages
+        .iter()
+        .flat_map(|package| package["targets"].as_array().expect("targets"));
+    let mut wrong = Vec::new();
+    for library in targets.filter(|target| target["kind"][0] == "lib") {
+        let root = Path::new(library["src_path"].as_str().expect("a path"));
+        let has_tests = declares_tests(root.parent().expect("a directory"));
+        if library["test"] != has_tests {
+            wrong.push(format!(
+                "{} needs `test = {has_tests}` in [lib]",
+                library["name"]
+            ));
+        }
+    }
+    assert_eq!(wrong, Vec::<String>::new());
+}
+
+#[test]
+fn tests_do_not_compile_a_second_tls_library() {
+    let all = dependencies(&["--workspace"]);
+    assert!(all.iter().any(|line| line.starts_with("ring ")), "{all:?}");
+    let found: Vec<_> = all
+        .iter()
+        .filter(|line| line.starts_with("aws-lc"))
+        .collect();
+    assert!(found.is_empty(), "these take minutes to compile: {found:?}");
+}
+
 /// A file without a `mod` declaration is never compiled, so its tests would silently not run.
 #[test]
 fn every_integration_test_file_is_a_module() {

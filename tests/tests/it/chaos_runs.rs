@@ -1,12 +1,12 @@
 //! Short chaos runs with fixed seeds. Each run injects faults and checks that no object is lost,
-//! duplicated, leaked or deleted without consent. Use `make chaos` or `make chaos-long` for longer
-//! runs.
+//! duplicated, leaked or deleted without consent. `make test-long` uses more stacks and longer
+//! faults, and `make chaos` runs for as long as you ask.
 
 use std::{path::Path, time::Duration};
 
 use anneal_tests::{
     chaos::{Report, Settings, Stop, run},
-    provider, skip,
+    provider, repetitions, skip,
 };
 use rustix::process::geteuid;
 use tokio::sync::Semaphore;
@@ -35,7 +35,7 @@ async fn short_run(
     // Only these faults need namespaces and mounts, which root in a container may not create.
     let uses_root = geteuid().is_root() && !as_root.is_empty();
     let faults = [faults, if uses_root { as_root } else { &[] }].concat();
-    let stacks = 8;
+    let stacks = repetitions(4, 8);
     let failpoints = faults.iter().any(|word| word.starts_with("die_at_"));
     let settings = Settings {
         seed,
@@ -45,6 +45,7 @@ async fn short_run(
         learners,
         stacks,
         writes_per_step: (!failpoints).then_some(WRITES_PER_STEP),
+        max_hold: repetitions(Some(Duration::from_millis(500)), None),
         lease_ms: 2_000,
         partitions: uses_root,
         failpoints,
@@ -72,8 +73,7 @@ async fn short_run(
         );
     }
     let all = report.all_operations();
-    // Even a slow machine reaches this count, because the run waits for at least three rounds of 8
-    // acknowledged writes.
+    // Even a slow machine reaches this count, because the run waits for 24 acknowledged writes.
     assert!(all.ok > 20, "too few successful operations\n{report}");
     assert!(report.ruling.linear > stacks, "{report}");
     let deletions = &report.ruling.deletions;

@@ -3,10 +3,10 @@
 //! After a restart, the member must either have every acknowledged write or report the loss and
 //! refuse to start.
 
-use std::{os::unix::process::ExitStatusExt, path::Path};
+use std::{os::unix::process::ExitStatusExt, path::Path, process::Stdio, time::Duration};
 
 use anneal_tests::{
-    Anneal, CommandOutput, Damage, Launch, MemberProcess, TEST_TIMEOUT, Wal, eventually, failpoints,
+    Anneal, Damage, Launch, MemberProcess, TEST_TIMEOUT, Wal, eventually, failpoints, poll,
 };
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -26,6 +26,10 @@ const GROUPS: u32 = 40;
 /// Number of changes to submit. The failpoint crashes the member after `GROUPS` log writes, and
 /// this many changes always need more writes than that.
 const CHANGES: usize = 200;
+
+/// Time for a client to read the response of a member that has since died. Without a response, the
+/// client would keep trying to reconnect for much longer.
+const CLIENT_GRACE: Duration = Duration::from_secs(2);
 
 /// A single-member cluster and the names of the stacks whose creation was acknowledged.
 struct CrashScenario {
@@ -54,7 +58,8 @@ impl CrashScenario {
         Anneal::against(self.member.address(), self.dir.path())
     }
 
-    fn create(&self, name: &str) -> CommandOutput {
+    /// Returns the client's error unless the create is acknowledged.
+    fn create(&mut self, name: &str) -> Result<(), String> {
         let create = [
             "stack",
             "create",
@@ -64,22 +69,32 @@ impl CrashScenario {
             "--timeout",
             "5s",
         ];
-        self.anneal().run(&create)
+        let mut command = self.anneal().command(&create);
+        let client = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+        let mut client = client.expect("the binary starts");
+        let mut has_ended = || client.try_wait().expect("a child").is_some();
+        let _ = poll(TEST_TIMEOUT, || has_ended() || self.member.has_exited());
+        let _ = poll(CLIENT_GRACE, has_ended);
+        client.kill().expect("a child");
+        let output = client.wait_with_output().expect("a child");
+        let error = String::from_utf8_lossy(&output.stderr).into_owned();
+        output.status.success().then_some(()).ok_or(error)
     }
 
     /// Creates up to `limit` uniquely named stacks in sequence, and stops early if the member
     /// exits.
     fn create_stacks(&mut self, prefix: &str, limit: usize) {
         eventually("the member responds", TEST_TIMEOUT, || {
-            let result = self.create("first");
-            let exists = result.code == 0 || result.err.contains("already exists");
-            (exists || self.member.has_exited())
-                .then_some(())
-                .ok_or(result.err)
+            match self.create("first") {
+                Err(error) if !error.contains("already exists") && !self.member.has_exited() => {
+                    Err(error)
+                }
+                _ => Ok(()),
+            }
         });
         for n in 0..limit {
             let name = format!("{prefix}{n}");
-            if self.create(&name).code == 0 {
+            if self.create(&name).is_ok() {
                 self.acknowledged.push(name);
             } else if self.member.has_exited() {
                 return;

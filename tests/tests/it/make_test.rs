@@ -218,6 +218,65 @@ fn test_that_cannot_run_is_reported_as_skipped() {
 }
 
 #[test]
+fn long_tier_repeats_the_listed_tests_and_no_test_may_be_missing_from_the_list() {
+    let workspace = Workspace::new();
+    let helper = include_str!("../../support/src/repetitions.rs");
+    let tests = "#[test] fn listed() { assert_eq!(repetitions(1, 9), 9) }\n\
+                 #[test] fn unlisted() { repetitions(1, 9); }";
+    workspace.write("template/src/lib.rs", &format!("{helper}{tests}"));
+    // The long tier builds no crate that has no long test.
+    workspace.write("node/src/lib.rs", "does not compile");
+    workspace.write(
+        "tests/tiers.toml",
+        &format!("{TIERS}long = {{ template = ['listed'] }}"),
+    );
+    workspace.assert_run(&["long"], 0, "\n1 passed, 0 failed\n");
+    let short = workspace.assert_run(&["all", "--crates=template"], 101, "\n0 passed, 2 failed\n");
+    assert!(
+        short.contains("left: 1") && short.contains("add it to [long]"),
+        "{short}"
+    );
+}
+
+#[test]
+fn crate_that_only_make_verify_runs_is_not_built() {
+    let workspace = Workspace::new();
+    let group = "groups = [{ name = 'rules', target = 'verify', tests = { 'tests/architecture' = ['*'] } }, ";
+    workspace.write("tests/tiers.toml", &TIERS.replace("groups = [", group));
+    workspace.write("tests/architecture/src/lib.rs", "does not compile");
+    workspace.assert_run(&["test", "--only=holds"], 0, "\n2 passed, 0 failed\n");
+}
+
+#[test]
+fn background_tests_take_no_slot_and_have_the_lowest_priority() {
+    let workspace = Workspace::new();
+    workspace.write(
+        "tests/tiers.toml",
+        &TIERS.replace("name =", "background = true, at_once = 1, name ="),
+    );
+    // Each test waits for the other, so the two must share the only slot.
+    let meet = |own: &str, other: &str| {
+        let script = format!(
+            "nice >../{own}; timeout 60 sh -c 'until [ -s ../{other} ]; do sleep 0.1; done'"
+        );
+        format!(
+            "#[test] fn meets() {{ assert!(std::process::Command::new(\"sh\").args([\"-c\", {script:?}])\
+             .status().unwrap().success()) }}"
+        )
+    };
+    let slow = "mod slow { #[test] fn smoke() {} #[test] fn chosen() {} }";
+    workspace.write("tests/tests/it.rs", &(meet("background", "normal") + slow));
+    workspace.write("template/src/lib.rs", &meet("normal", "background"));
+    workspace.assert_run(
+        &["all", "--only=meets", "--slots=1"],
+        0,
+        "\n2 passed, 0 failed\n",
+    );
+    let priority = fs::read_to_string(workspace.0.path().join("background"));
+    assert_eq!(priority.unwrap(), "19\n");
+}
+
+#[test]
 fn terminated_runner_fails_the_run_and_stops_its_tests() {
     let workspace = Workspace::new();
     let kills_parent = r#"#[test] fn kills_parent() {

@@ -156,14 +156,14 @@ fn applied_entries(path: &Path) -> (u64, Vec<u64>) {
 
 #[test]
 fn checkpoints_taken_during_writes_match_their_position() {
-    const CHECKPOINTS: usize = 100;
+    let count = anneal_test_support::repetitions(30, 100);
     let root = tempfile::tempdir().unwrap();
     let store = StateStore::open(&root.path().join("state"), &FAMILIES).unwrap();
     let checkpoints = Checkpoints::open(&root.path().join("checkpoints")).unwrap();
     thread::scope(|scope| {
         let checker = scope.spawn(|| {
             let (mut checked, mut previous) = (0, 0);
-            while checked < CHECKPOINTS {
+            while checked < count {
                 let copy = checkpoints.stage().unwrap();
                 store.checkpoint_to(copy.path()).unwrap();
                 let (position, entries) = applied_entries(copy.path());

@@ -17,11 +17,10 @@ mod types;
 use anneal_simulation::{config::Config, dispatcher::SimDispatcher, harness, rng::SimRng};
 use leader::RealDispatcher;
 
-/// Default number of simulation runs, each with its own random seed. Together they take a few
-/// seconds.
-const DEFAULT_SEEDS: u64 = 300;
+/// Number of simulation runs under `make test-long`, each with its own random seed.
+const SEEDS: u64 = 300;
 
-/// Situations that must each occur in at least one of the `DEFAULT_SEEDS` simulated runs.
+/// Situations that must each occur in at least one of the `SEEDS` simulated runs.
 const REQUIRED_COVERAGE: &[&str] = &[
     "a decision is overtaken",
     "another leader takes over",
@@ -51,27 +50,12 @@ fn real_dispatcher(config: &Config) -> Option<Box<dyn SimDispatcher>> {
 
 #[test]
 fn random_histories_under_the_products_own_dispatcher_keep_invariants() {
-    let (coverage, count) = harness::check_seeds(DEFAULT_SEEDS, draw_config, real_dispatcher);
-    if count >= DEFAULT_SEEDS {
-        let missing = coverage.missing(REQUIRED_COVERAGE);
-        assert_eq!(
-            missing,
-            Vec::<&str>::new(),
-            "situations that never occurred"
-        );
-    }
+    harness::check_seeds(SEEDS, draw_config, real_dispatcher, REQUIRED_COVERAGE);
 }
 
 #[test]
 fn dispatcher_sends_probes_to_the_host_of_the_lost_call() {
     let draw = |seed| draw_config(seed).with_calls_that_outlive_engines(seed);
-    let (coverage, count) = harness::check_seeds(DEFAULT_SEEDS / 2, draw, real_dispatcher);
-    if count >= DEFAULT_SEEDS / 2 {
-        let missing = coverage.missing(&["a lost call is waited for"]);
-        assert_eq!(
-            missing,
-            Vec::<&str>::new(),
-            "situations that never occurred"
-        );
-    }
+    let required = ["a lost call is waited for"];
+    harness::check_seeds(SEEDS / 2, draw, real_dispatcher, &required);
 }

@@ -35,8 +35,8 @@
 //! and checks that each instance is then created exactly once. `takeover.rs` continues the model for
 //! plugin calls, which outlive the lease.
 //!
-//! To print the state count of each run, use `cargo test -p anneal-statemachine --test it --
-//! lease_model:: --nocapture`. Together the runs visit 5.7 million states, up to about 90 steps
+//! `make test-long ONLY=lease_model::` explores every state, and logs the count of each run. Other
+//! test runs explore a part. Together the full runs visit 5.7 million states, up to about 90 steps
 //! deep, in about 35 s. A violation is printed with a short path to it and the final state.
 //!
 //! `each_injected_bug_yields_counterexample` disables the protocol's rules one at a time and
@@ -50,6 +50,9 @@ mod state;
 mod step;
 mod takeover;
 
+use std::collections::HashMap;
+
+use anneal_test_support::repetitions;
 use params::{Faults, InjectedBug, Params};
 use stateright::{Checker, HasDiscoveries, Model};
 
@@ -86,10 +89,16 @@ fn format_counterexample(found: stateright::Path<state::State, step::Step>) -> S
     format!("{}\n{}", steps.join("\n"), end.unwrap_or_default())
 }
 
-/// Explores the whole state space and panics with a counterexample if an invariant is violated.
-fn explore(name: &str, params: Params) {
+/// The number of steps after which each search of an ordinary test run stops. The model uses no
+/// product code, so only a change of the model needs the whole state space.
+const SHORT_SEARCH_STEPS: usize = 150_000;
+
+/// Paths to a state that has or violates a property, by the property's name.
+type Discoveries = HashMap<&'static str, stateright::Path<state::State, step::Step>>;
+
+fn finish(name: &str, search: impl Checker<Params>) -> Discoveries {
     let began = std::time::Instant::now();
-    let explored = params.checker().threads(2).spawn_bfs().join();
+    let explored = search.join();
     println!(
         "{name}: {} states, {} steps taken, depth {}, {:?}",
         explored.unique_state_count(),
@@ -97,8 +106,23 @@ fn explore(name: &str, params: Params) {
         explored.max_depth(),
         began.elapsed()
     );
-    for property in explored.model().properties() {
-        let discovery = explored.discovery(property.name);
+    explored.discoveries()
+}
+
+/// Explores the state space, and panics with a counterexample if an invariant is violated.
+fn explore(name: &str, params: Params) {
+    let mut discoveries = match repetitions(Some(SHORT_SEARCH_STEPS), None) {
+        Some(steps) => {
+            // One search tries every beginning, and the other follows some beginnings to their ends.
+            let limited = || params.checker().target_state_count(steps);
+            let mut discoveries = finish(name, limited().spawn_dfs());
+            discoveries.extend(finish(name, limited().spawn_bfs()));
+            discoveries
+        }
+        None => finish(name, params.checker().threads(2).spawn_bfs()),
+    };
+    for property in params.properties() {
+        let discovery = discoveries.remove(property.name);
         match property.expectation {
             stateright::Expectation::Sometimes => {
                 let due = params.faults.expiries > 0 || property.name == invariants::CONVERGED;

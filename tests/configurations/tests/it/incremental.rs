@@ -233,7 +233,7 @@ fn incremental_and_full_plans_agree_on_every_single_edit() {
 
 #[test]
 fn incremental_and_full_plans_agree_over_random_edits() {
-    const STEPS: u64 = 24;
+    let steps: u64 = anneal_test_support::repetitions(8, 24);
     let seed = std::env::var("ANNEAL_TEST_SEED").map_or(1, |it| it.parse().unwrap());
     let mut state: u64 = seed;
     let mut random = |bound: usize| {
@@ -241,7 +241,7 @@ fn incremental_and_full_plans_agree_over_random_edits() {
         (state >> 33) as usize % bound
     };
     let (project, mut choices) = (verified(), 0);
-    for step in 0..STEPS {
+    for step in 0..steps {
         choices ^= 1 << random(choice_count());
         println!("seed {seed}, step {step}, choices {choices:b}");
         write(&project, choices);
@@ -263,7 +263,7 @@ fn incremental_and_full_plans_agree_over_random_edits() {
     }
     let omitted = counts(&project, "omitted");
     let incremental = omitted.iter().filter(|it| **it > 0).count();
-    assert!(incremental as u64 > STEPS / 2, "{omitted:?}");
+    assert!(incremental as u64 > steps / 2, "{omitted:?}");
 }
 
 #[test]

@@ -277,7 +277,10 @@ fn overlapping_destroys_both_succeed() {
     wait_for_stack(&project, "status", "deleting".into());
     eventually("b is deleted", TEST_TIMEOUT, || {
         let names = project.cloud.names();
-        (names == ["a"]).then_some(()).ok_or(format!("{names:?}"))
+        let resources = || project.anneal().json(&["stack", "resources", ROOT]);
+        (names == ["a"])
+            .then_some(())
+            .ok_or_else(|| format!("{names:?}: {:?}", resources()))
     });
     let revision = || {
         project

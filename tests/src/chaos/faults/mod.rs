@@ -174,6 +174,7 @@ impl Run {
         let name = planned.kind.name();
         self.log(name);
         let hold = Duration::from_millis(planned.hold_ms);
+        let hold = hold.min(self.settings.max_hold.unwrap_or(hold));
         self.grant_load();
         let evidence = planned.kind.act(self, hold).await;
         if let Err(failure) = &evidence

@@ -30,6 +30,8 @@ pub struct Settings {
     /// If `None`, clients write continuously, and a fault-free period precedes each fault. Some
     /// faults require `None`, because they need steady writes to reach a failpoint or a disk error.
     pub writes_per_step: Option<u32>,
+    /// If set, limits the random part of the time for which a fault stays active.
+    pub max_hold: Option<Duration>,
     /// Engine lease in milliseconds. The members' other timeouts are derived from the lease.
     pub lease_ms: u64,
     /// Whether to run the members on an isolated network and inject partitions. Requires root.

@@ -142,7 +142,7 @@ fn incremental_and_full_plans_agree_on_every_single_edit() {
 
 #[test]
 fn incremental_and_full_plans_agree_over_random_edits() {
-    edit_randomly("", 16);
+    edit_randomly("", anneal_test_support::repetitions(6, 16));
 }
 
 #[test]
