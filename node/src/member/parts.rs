@@ -44,11 +44,14 @@ pub(super) async fn start(
     );
     compiler.limits = Arc::new(context.config.limits.clone());
     let memory = Pool::of(MemoryMonitor::local(context.config.memory_bytes));
-    let late = late_inputs::Late::new(&context.replica, context.config.limits.clone());
+    let peers = plugins::mount(&context.replica, &context.providers, routes);
+    let limits = context.config.limits.clone();
+    let late = late_inputs::Late::new(&context.replica, Arc::clone(&peers), limits);
     let configurations = Configurations::new(Settings {
         host_directory: default_host_dir(),
         allows_local_directory: context.config.allows_local_directory,
-    });
+    })
+    .with_peers(peers);
     let submitter = Submitter::new(context.replica.clone(), compiler)
         .with_memory(memory)
         .with_data_dir(&context.config.data_dir)
@@ -62,7 +65,6 @@ pub(super) async fn start(
     let (engine, handles) = engine::start(&runtime, routes, Some(revisions))?;
     let workers = worker::mount(&runtime, routes, handles.hub, worker_scope);
     routes.add_service(FilesService::server(context.replica.files().clone()));
-    plugins::mount(&context.replica, &context.providers, routes);
     service::mount(api_context(context), routes, submitter, handles.observer);
     let notifier = anneal_notify::run(context.replica.clone());
     tokio::spawn(context.stop.clone().run_until_cancelled_owned(notifier));

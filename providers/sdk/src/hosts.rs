@@ -3,9 +3,9 @@
 //!
 //! This module does not depend on any plugin protocol.
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fmt, io};
 
 use async_trait::async_trait;
 use serde_json::Value;
@@ -65,7 +65,8 @@ pub fn own_id(physical_id: &str) -> Option<&str> {
 /// A provider plugin to download from other cluster members.
 #[derive(Clone, Copy, Debug)]
 pub struct PluginDownload<'a> {
-    /// The plugin version, as returned by [`Hosts::choose`].
+    /// The plugin version, as returned by [`Hosts::choose`]. Further fields may select another file
+    /// of the plugin's package than the executable. A member passes the value to [`Hosts::file`].
     pub chosen: &'a Value,
     /// The expected SHA-256 digest, in lowercase hex.
     pub sha256: &'a str,
@@ -89,7 +90,7 @@ pub trait PluginPeers: Send + Sync {
     fn are_there(&self) -> bool;
 
     /// Returns each member's newest plugin from `source` that matches `versions` and this host's
-    /// platform, in the format of [`Hosts::choose`].
+    /// platform, in the format of [`Hosts::here`].
     async fn offered(&self, source: &str, versions: &str) -> Vec<Value>;
 
     /// Downloads a plugin, appending to the file `into` so that a partial download can resume from
@@ -103,6 +104,12 @@ pub trait PluginPeers: Send + Sync {
         wanted: PluginDownload<'_>,
         into: &Path,
     ) -> Result<DownloadOutcome, String>;
+}
+
+impl fmt::Debug for dyn PluginPeers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PluginPeers")
+    }
 }
 
 /// Installs and runs provider plugins.
@@ -142,14 +149,14 @@ pub trait Hosts: Send + Sync {
     fn borrow_from(&self, lenders: Arc<dyn PluginPeers>);
 
     /// Returns the newest local plugin from `source` that matches `versions`, in the format of
-    /// [`choose`](Self::choose).
+    /// [`choose`](Self::choose). Further fields may list the files of the plugin's package.
     ///
     /// # Errors
     ///
     /// Returns an error if the local plugins cannot be searched.
     async fn here(&self, source: &str, versions: &str) -> Result<Option<Value>, String>;
 
-    /// Returns the path of the selected plugin, if it is installed on this host.
+    /// Returns the path of the file that [`PluginDownload::chosen`] selects, if this host has it.
     ///
     /// # Errors
     ///

@@ -1,8 +1,10 @@
 //! Downloads missing provider plugins from other members.
 
+use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anneal_proto::peer::v1::{OfferedRequest, SendProgramRequest, programs_client::ProgramsClient};
@@ -30,6 +32,9 @@ const BLOCK_BYTES: usize = 256 << 10;
 /// Downloads plugins from the other members, over the existing cluster connections.
 pub(super) struct PluginDownloader {
     replica: Replica,
+    /// The members whose last call failed. A package takes a call for each file, and each call to a
+    /// lost host takes seconds to fail, so downloads try these members last.
+    failing: Mutex<BTreeSet<u64>>,
 }
 
 /// Identity and address of another member.
@@ -40,7 +45,14 @@ struct Peer {
 
 impl PluginDownloader {
     pub(super) fn new(replica: Replica) -> Self {
-        Self { replica }
+        Self {
+            replica,
+            failing: Mutex::default(),
+        }
+    }
+
+    fn failing(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        self.failing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn peers(&self) -> Vec<Peer> {
@@ -54,7 +66,10 @@ impl PluginDownloader {
             },
             address: self.replica.roster().address_of(*id, node),
         });
-        peers.collect()
+        let mut peers: Vec<Peer> = peers.collect();
+        let failing = self.failing();
+        peers.sort_by_key(|peer| failing.contains(&peer.addressee.member_id));
+        peers
     }
 
     /// Returns a client for downloading plugins from `peer`. The client shares the
@@ -214,8 +229,10 @@ impl PluginPeers for PluginDownloader {
         let peers = self.peers();
         let requests = peers.iter().map(async |peer| {
             let offered = self.offered_by(peer, source, versions).await;
+            let member = peer.addressee.member_id;
+            self.failing().remove(&member);
             offered.unwrap_or_else(|status| {
-                let member = peer.addressee.member_id;
+                self.failing().insert(member);
                 anneal_telemetry::debug!(member, %status, "failed to list the provider plugins of a member");
                 Vec::new()
             })
@@ -245,7 +262,7 @@ impl PluginPeers for PluginDownloader {
                     anneal_telemetry::info!(
                         member,
                         program,
-                        "downloaded a provider plugin from another member"
+                        "downloaded a file of a provider plugin from another member"
                     );
                     return Ok(DownloadOutcome::Whole);
                 }
@@ -255,7 +272,10 @@ impl PluginPeers for PluginDownloader {
                 // The member does not have the plugin, or its release does not support sharing.
                 Code::NotFound | Code::Unimplemented => {}
                 Code::ResourceExhausted => return Err(status.message().to_owned()),
-                _ => failed = Some(format!("member {member}: {}", status.message())),
+                _ => {
+                    self.failing().insert(member);
+                    failed = Some(format!("member {member}: {}", status.message()));
+                }
             }
         }
         failed.map_or(Ok(DownloadOutcome::ByNobody), Err)

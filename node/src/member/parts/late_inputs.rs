@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anneal_changes::configuration::StoredStacks;
 use anneal_definition::Limits;
 use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
-use anneal_provider_core::{default_host_dir, sandbox::Run};
+use anneal_provider_core::{PluginPeers, default_host_dir, sandbox::Run};
 use anneal_runtime::{
     engine::{self, Part},
     execute::{RunPurpose, Runs},
@@ -25,11 +25,17 @@ pub(super) struct Late {
 }
 
 impl Late {
-    pub(super) fn new(replica: &Replica, limits: Limits) -> Self {
+    pub(super) fn new(replica: &Replica, peers: Arc<dyn PluginPeers>, limits: Limits) -> Self {
         let memory = SharedMemory::new(replica);
         let stacks = StoredStacks::new(replica.clone());
         let shared = Arc::new(Shared(memory.clone()));
-        let inputs = Arc::new(LateInputs::new(stacks, shared, default_host_dir(), limits));
+        let inputs = Arc::new(LateInputs::new(
+            stacks,
+            shared,
+            default_host_dir(),
+            peers,
+            limits,
+        ));
         Self { inputs, memory }
     }
 

@@ -34,6 +34,7 @@ use anneal_changes::configuration::StoredStacks;
 use anneal_changes::submission::SubmitError;
 use anneal_definition::Limits;
 use anneal_proto::peer::v1::{LateInputRequest, LateInputResponse};
+use anneal_provider_core::PluginPeers;
 use anneal_tf_modules::InputValues;
 use anneal_tf_plan_io::providers::PluginPool;
 
@@ -66,6 +67,7 @@ pub struct LateInputs {
     host_directory: PathBuf,
     limits: Limits,
     pool: PluginPool,
+    peers: Arc<dyn PluginPeers>,
     /// The ephemeral variables and cached evaluation results of each apply, keyed by the id in
     /// [`LateSettings::apply`].
     applies: Mutex<BTreeMap<String, Arc<Apply>>>,
@@ -117,6 +119,7 @@ impl LateInputs {
         stacks: StoredStacks,
         shared: Arc<dyn SharedValues>,
         host_directory: PathBuf,
+        peers: Arc<dyn PluginPeers>,
         limits: Limits,
     ) -> Self {
         Self {
@@ -126,6 +129,7 @@ impl LateInputs {
             host_directory,
             limits,
             pool: PluginPool::default(),
+            peers,
             applies: Mutex::default(),
         }
     }

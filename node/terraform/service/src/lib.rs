@@ -51,6 +51,7 @@ use anneal_changes::configuration::{
 };
 use anneal_changes::submission::SubmitError;
 use anneal_proto::v1;
+use anneal_provider_core::PluginPeers;
 use anneal_terraform::FileAccess;
 use anneal_tf_plan_io::providers::PluginPool;
 
@@ -75,6 +76,7 @@ pub struct Configurations {
     settings: Settings,
     pool: PluginPool,
     late: Option<Arc<LateInputs>>,
+    peers: Option<Arc<dyn PluginPeers>>,
 }
 
 impl Configurations {
@@ -84,7 +86,15 @@ impl Configurations {
             settings,
             pool,
             late: None,
+            peers: None,
         }
+    }
+
+    /// Lets plans download the providers that this host lacks from the other members.
+    #[must_use]
+    pub fn with_peers(mut self, peers: Arc<dyn PluginPeers>) -> Self {
+        self.peers = Some(peers);
+        self
     }
 
     /// Sets the evaluator for arguments that are computed just before a provider call, such as
@@ -178,6 +188,7 @@ impl Configurations {
             host_directory,
             pool: &self.pool,
             late: self.late.as_deref(),
+            peers: self.peers.clone(),
             is_display_only: false,
             import: None,
         };

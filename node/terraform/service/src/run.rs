@@ -27,6 +27,7 @@ use anneal_changes::submission::SubmitError;
 use anneal_definition::budget;
 use anneal_plan_summary::{Stale, id_of};
 use anneal_proto::v1;
+use anneal_provider_core::PluginPeers;
 use anneal_provider_core::provider_log::ProviderLog;
 use anneal_terraform::FileAccess;
 use anneal_tf_modules::Config;
@@ -67,6 +68,7 @@ pub(crate) struct Run<'a> {
     pub(crate) files: FileAccess,
     pub(crate) pool: &'a PluginPool,
     pub(crate) late: Option<&'a LateInputs>,
+    pub(crate) peers: Option<Arc<dyn PluginPeers>>,
     /// Whether to stop after planning, without compiling.
     pub(crate) is_display_only: bool,
     /// If set, the plan only imports the object with this id to this address.
@@ -414,6 +416,7 @@ impl Run<'_> {
         let mut options = PluginOptions {
             files: self.files.clone(),
             host_dir: self.host_directory.to_owned(),
+            peers: self.peers.clone(),
             plan: record.seed().into(),
             log: ProviderLog::of(
                 anneal_changes::submission::namespace(&header.namespace)?,

@@ -13,11 +13,13 @@ mod fetch;
 mod filter;
 mod folder;
 mod hashes;
+mod listing;
 mod locked;
 mod mirror;
 mod modules;
 mod no_match;
 mod obtain;
+mod offer;
 mod peers;
 mod platform;
 mod provenance;
@@ -38,6 +40,7 @@ pub use hashes::lock_platforms;
 pub use locked::{LockedVersion, ProviderPackage, Requirement, resolve};
 pub use modules::ModuleClient;
 pub use obtain::{Installed, Origin, install, installed};
+pub use offer::{FileRequest, PeerOffer, offer, requested_file};
 pub use platform::Platform;
 pub use select::{
     SelectedProvider, choose, executable, local_executable, newest_available_locally,

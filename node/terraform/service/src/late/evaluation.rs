@@ -262,6 +262,7 @@ impl Evaluation<'_> {
             ignores_lock_file: directory.is_none(),
             plan: self.settings.apply.clone().into_bytes(),
             host_dir: self.inputs.host_directory.clone(),
+            peers: Some(Arc::clone(&self.inputs.peers)),
             ..PluginOptions::for_directory(directory.unwrap_or(Path::new("/")))
         };
         let requirements = config.provider_requirements();

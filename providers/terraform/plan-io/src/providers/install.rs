@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anneal_provider_core::provider_log::ProviderLog;
-use anneal_provider_core::{Companion, default_host_dir};
+use anneal_provider_core::{Companion, PluginPeers, default_host_dir};
 use anneal_terraform::FileAccess;
 use anneal_terraform::install::{
     Address, Constraint, Error, Origin, ProviderSources, Requirement, SelectedProvider,
@@ -34,6 +35,8 @@ pub struct PluginOptions {
     pub directory: PathBuf,
     /// The directory for installed providers and cached schemas.
     pub host_dir: PathBuf,
+    /// The other cluster members, which may have the providers that this host lacks.
+    pub peers: Option<Arc<dyn PluginPeers>>,
     /// The program that launches plugins.
     pub companion: Companion,
     /// The environment variables that locate the CLI configuration and the `.terraform` directory.
@@ -65,6 +68,7 @@ impl PluginOptions {
         Self {
             directory: directory.to_owned(),
             host_dir: default_host_dir(),
+            peers: None,
             companion: Companion::this_program(),
             variables: std::env::vars_os().collect(),
             parallelism: PARALLELISM,
@@ -236,7 +240,7 @@ fn check_unchanged(existing: &LockFile, selected: &LockFile) -> Result<(), Diagn
 pub(super) struct Sources {
     /// The sources that are configured on this host. Engines search these sources too.
     pub(super) host: ProviderSources,
-    /// The sources in `host`, plus the plugin directories inside the Terraform configuration.
+    /// The sources in `host`, plus the other members and the configuration's plugin directories.
     pub(super) all: ProviderSources,
 }
 
@@ -252,7 +256,7 @@ impl Installer {
         let sources = sources.map_err(|error| {
             vec![Diagnostic::error("invalid CLI configuration").with_detail(explain(&error))]
         })?;
-        let mut all = sources.clone();
+        let mut all = sources.clone().with_peers(options.peers.clone());
         // Also search the plugin directories inside the Terraform configuration, unless a policy
         // restricts the namespace. A restricted user could otherwise upload an executable under the
         // name of an allowed provider, and get it installed for all namespaces.

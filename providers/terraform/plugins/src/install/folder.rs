@@ -166,7 +166,13 @@ pub(super) fn find_executable(dir: &Path, source: &Address) -> Result<Option<Pat
         let name = path.file_name().and_then(|name| name.to_str());
         name.is_some_and(|name| is_program_name(name, source)) && path.is_file()
     };
-    Ok(entries(dir)?.into_iter().find(is_program))
+    let search = || Ok(entries(dir)?.into_iter().find(is_program));
+    // A package that is replaced during the search can appear empty, because its files are being
+    // removed. Its replacement is then already in place.
+    match search()? {
+        Some(program) => Ok(Some(program)),
+        None => search(),
+    }
 }
 
 /// Returns `true` if `name` is a valid file name for the provider's executable.

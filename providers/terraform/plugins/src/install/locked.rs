@@ -1,7 +1,7 @@
 //! Selects the provider package for a Terraform configuration, and verifies the package against
 //! the hashes of a dependency lock file.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -10,13 +10,14 @@ use semver::Version;
 use super::address::Address;
 use super::constraint::Constraint;
 use super::error::Error;
-use super::folder::{self, Package, PackageFormat};
+use super::folder::{Package, PackageFormat};
+use super::listing::Listing;
 use super::obtain::{InstallRequest, commit_staged, from_servers, newest, no_match_error};
-use super::provenance::Provenance;
+use super::provenance::{Provenance, is_locked};
 use super::select::{FETCHING, dev_override, run_blocking};
 use super::settings::InstallMethod;
 use super::sources::ProviderSources;
-use super::staged::{PACKAGE_MAX_DEPTH, PACKAGE_MAX_FILES, StagedPackage, contents_digest};
+use super::staged::StagedPackage;
 
 /// A provider's entry in a dependency lock file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,8 +54,9 @@ pub struct ProviderPackage {
     pub locked: Option<LockedVersion>,
 }
 
-/// Returns the package that satisfies `requirement`, installing the package if necessary. Servers
-/// are queried only for an upgrade, or if no local package is acceptable.
+/// Returns the package that satisfies `requirement`, installing the package if necessary. Other
+/// members are asked only if no local package is acceptable. Servers are queried only for an upgrade,
+/// or if no member supplies the package.
 ///
 /// # Errors
 ///
@@ -98,13 +100,27 @@ impl Search {
             }
         }
         let constraint = self.constraint()?;
-        if !self.wanted.upgrade
-            && let LocalMatch::Verified(package) = self.find_local(&constraint).await?
+        if let Some(package) = self.reusable(&constraint).await? {
+            return Ok(package);
+        }
+        let _fetching = FETCHING.lock().await;
+        // Another plan may have installed the package while this one waited.
+        if let Some(package) = self.reusable(&constraint).await? {
+            return Ok(package);
+        }
+        let borrowed = self.borrow(&constraint).await;
+        if borrowed == Ok(true)
+            && let Some(package) = self.reusable(&constraint).await?
         {
             return Ok(package);
         }
-        let downloaded = self.download(&constraint).await;
-        match (self.find_local(&constraint).await?, downloaded) {
+        let mut downloaded = self.download(&constraint).await;
+        let found = self.find_local(&constraint).await?;
+        if !matches!(found, LocalMatch::Verified(_)) {
+            // A member has the package, so its failure says more than "not found" from a server.
+            downloaded = borrowed.and(downloaded);
+        }
+        match (found, downloaded) {
             (LocalMatch::Rejected(location), downloaded) => {
                 Err(self.hash_mismatch(&location, downloaded.err()))
             }
@@ -113,7 +129,7 @@ impl Search {
             (LocalMatch::Missing, Ok(())) => {
                 let source = &self.wanted.source;
                 let packages = self.packages()?;
-                let request = request(source, &constraint);
+                let request = self.request(source, &constraint);
                 let servers = self.places.servers_for(source);
                 let error = no_match_error(&self.places, &request, &packages, &servers);
                 let Some(folder) = self.places.implied_folder_with(source)? else {
@@ -176,10 +192,42 @@ impl Search {
         }
     }
 
+    fn request(&self, source: &Address, constraint: &Constraint) -> InstallRequest {
+        let hashes = constraint.exact().and_then(|it| self.locked_hashes(it));
+        InstallRequest {
+            locked_hashes: hashes.cloned().unwrap_or_default(),
+            ..InstallRequest::new(source, constraint)
+        }
+    }
+
+    /// Returns the local package that makes a download unnecessary, if there is one.
+    async fn reusable(&self, constraint: &Constraint) -> Result<Option<ProviderPackage>, Error> {
+        if !self.wanted.upgrade
+            && let LocalMatch::Verified(package) = self.find_local(constraint).await?
+        {
+            return Ok(Some(package));
+        }
+        Ok(None)
+    }
+
+    /// Installs an acceptable package from another member. Returns whether a member had one.
+    async fn borrow(&self, constraint: &Constraint) -> Result<bool, Error> {
+        if self.wanted.upgrade {
+            return Ok(false);
+        }
+        for source in self.sources() {
+            let request = self.request(&source, constraint);
+            let installed = self.places.peers().install(&self.places, &request).await?;
+            if installed.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Downloads and installs the newest version that satisfies `constraint`. Tries the provider's
     /// registry addresses in order until the provider is found.
     async fn download(&self, constraint: &Constraint) -> Result<(), Error> {
-        let _fetching = FETCHING.lock().await;
         let hosts = &self.places.services().hosts;
         let is_redirected = hosts.contains_key(self.wanted.source.host());
         for source in self.sources() {
@@ -194,7 +242,7 @@ impl Search {
             if is_redirected && !hosts.contains_key(source.host()) {
                 servers.retain(|server| *server != InstallMethod::Registry);
             }
-            let request = request(&source, constraint);
+            let request = self.request(&source, constraint);
             if from_servers(&self.places, &request, &servers)
                 .await?
                 .is_some()
@@ -255,12 +303,8 @@ impl Search {
     /// must contain either `contents` or the `zh:` hash of the package's original zip archive.
     fn is_allowed(&self, version: &Version, contents: &str) -> bool {
         self.locked_hashes(version).is_none_or(|hashes| {
-            let archives = || {
-                Provenance::read(&self.places, contents)
-                    .archives
-                    .into_iter()
-            };
-            hashes.contains(contents) || archives().any(|it| hashes.contains(&format!("zh:{it}")))
+            let archives = Provenance::read(&self.places, contents).archives;
+            is_locked(hashes, contents, &archives)
         })
     }
 
@@ -272,23 +316,20 @@ impl Search {
         if !self.is_allowed(version, &staged.contents) {
             return Ok(None);
         }
-        let request = request(source, &Constraint::exactly(version));
+        let request = self.request(source, &Constraint::exactly(version));
         let program = commit_staged(places, &request, version, staged)?.program;
         self.verify(version, program.parent().unwrap_or(&program))
     }
 
     fn verify(&self, version: &Version, dir: &Path) -> Result<Option<ProviderPackage>, Error> {
-        // Resolve symbolic links before hashing, because digests are cached by path. Working
-        // directories that link to the same package then share its cache entries.
-        let dir = absolute(dir)?;
-        let mut files = BTreeMap::new();
-        self.hash_files(&dir, "", &mut files)?;
-        let contents = contents_digest(&files);
-        let program = folder::find_executable(&dir, &self.wanted.source)?;
-        let found = program.and_then(|it| Some((files.remove(it.file_name()?.to_str()?)?, it)));
-        let Some((sha256, program)) = found.filter(|_| self.is_allowed(version, &contents)) else {
+        let files = Listing::read(&self.places, dir)?;
+        let contents = files.contents();
+        let Some((name, program)) = files.executable(&self.wanted.source) else {
             return Ok(None);
         };
+        if !self.is_allowed(version, &contents) {
+            return Ok(None);
+        }
         let listed = Provenance::read(&self.places, &contents).listed.into_iter();
         let mut hashes = self.locked_hashes(version).cloned().unwrap_or_default();
         hashes.extend(
@@ -298,46 +339,10 @@ impl Search {
         );
         let version = version.clone();
         Ok(Some(ProviderPackage {
-            program,
-            sha256,
+            program: absolute(dir)?.join(name),
+            sha256: program.sha256.clone(),
             locked: Some(LockedVersion { version, hashes }),
         }))
-    }
-
-    /// Adds the digest of each file below `dir` to `files`, under its path relative to the package.
-    fn hash_files(
-        &self,
-        dir: &Path,
-        prefix: &str,
-        files: &mut BTreeMap<String, String>,
-    ) -> Result<(), Error> {
-        let unreadable = |error| Error::from_io("read", dir, &error);
-        for entry in fs::read_dir(dir).map_err(unreadable)? {
-            if files.len() >= PACKAGE_MAX_FILES || prefix.matches('/').count() > PACKAGE_MAX_DEPTH {
-                let message = format!(
-                    "{} has too many files for a provider package",
-                    dir.display()
-                );
-                return Err(Error::permanent(message, "reinstall the provider"));
-            }
-            let entry = entry.map_err(unreadable)?;
-            let name = format!("{prefix}{}", entry.file_name().to_string_lossy());
-            if entry.file_type().map_err(unreadable)?.is_dir() {
-                self.hash_files(&entry.path(), &format!("{name}/"), files)?;
-            } else if entry.path().is_file() {
-                files.insert(name, self.places.digests().sha256_of(&entry.path())?);
-            }
-        }
-        Ok(())
-    }
-}
-
-fn request(source: &Address, constraint: &Constraint) -> InstallRequest {
-    InstallRequest {
-        source: source.clone(),
-        constraint: constraint.clone(),
-        sha256: None,
-        replace: false,
     }
 }
 

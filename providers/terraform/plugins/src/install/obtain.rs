@@ -1,5 +1,6 @@
 //! Installs providers into Anneal's plugin directory from other directories and from servers.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
@@ -13,12 +14,12 @@ use super::error::Error;
 use super::fetch::{download, parse_secure_url};
 use super::folder::{self, Package, PackageFormat};
 use super::no_match::{no_matching_version, not_in_directory, to_offers};
-use super::provenance::Provenance;
+use super::provenance::{Provenance, is_locked};
 use super::select::{SelectedProvider, run_blocking};
 use super::server::{self, Archive, ExpectedDigests, Offer};
 use super::settings::InstallMethod;
 use super::sources::ProviderSources;
-use super::staged::{DestinationOccupied, StagedPackage, StagingDir};
+use super::staged::{DestinationOccupied, Precedence, StagedPackage, StagingDir};
 
 /// Maximum number of versions to try when searching for a build for this platform. On a mirror,
 /// each version costs a separate request.
@@ -93,6 +94,21 @@ pub(super) struct InstallRequest {
     pub(super) sha256: Option<String>,
     /// Whether an installed build with the same version and a different digest may be replaced.
     pub(super) replace: bool,
+    /// The hashes that the lock file lists for the requested version, if any.
+    pub(super) locked_hashes: BTreeSet<String>,
+}
+
+impl InstallRequest {
+    /// Requests any build of a matching version, without replacing another build.
+    pub(super) fn new(source: &Address, constraint: &Constraint) -> Self {
+        Self {
+            source: source.clone(),
+            constraint: constraint.clone(),
+            sha256: None,
+            replace: false,
+            locked_hashes: BTreeSet::new(),
+        }
+    }
 }
 
 /// Atomically installs the newest matching version of a provider into Anneal's plugin directory.
@@ -111,10 +127,8 @@ pub async fn install(
     from: Option<&Origin>,
 ) -> Result<Installed, Error> {
     let request = InstallRequest {
-        source: source.clone(),
-        constraint: constraint.clone(),
-        sha256: None,
         replace: true,
+        ..InstallRequest::new(source, constraint)
     };
     let installed = match from {
         Some(Origin::Folder(folder)) => {
@@ -324,9 +338,12 @@ pub(super) fn commit_staged(
         places.platform(),
     );
     let digests = places.digests();
-    let put = staged.install_at(&place, &request.source, request.replace, &|existing| {
-        digests.sha256_of(existing)
-    })?;
+    let archives = Provenance::read(places, &staged.contents).archives;
+    let precedence = Precedence {
+        is_explicit: request.replace,
+        is_locked: is_locked(&request.locked_hashes, &staged.contents, &archives),
+    };
+    let put = staged.install_at(&place, &request.source, precedence, &digests)?;
     let program = put.map_err(|DestinationOccupied| {
         let message = format!(
             "a different build of the same version is installed in {}",

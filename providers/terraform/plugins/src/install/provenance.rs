@@ -59,6 +59,16 @@ impl Provenance {
     }
 }
 
+/// Returns whether the `hashes` of a lock file name a package, either by the `h1:` hash `contents`
+/// or by the digest of one of the `archives` that held the package.
+pub(super) fn is_locked(
+    hashes: &BTreeSet<String>,
+    contents: &str,
+    archives: &BTreeSet<String>,
+) -> bool {
+    hashes.contains(contents) || (archives.iter()).any(|it| hashes.contains(&format!("zh:{it}")))
+}
+
 fn path(places: &ProviderSources, contents: &str) -> PathBuf {
     places
         .host_dir()

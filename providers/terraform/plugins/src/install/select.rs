@@ -46,12 +46,7 @@ pub async fn choose(
     constraint: &Constraint,
     before: Option<&SelectedProvider>,
 ) -> Result<SelectedProvider, Error> {
-    let request = InstallRequest {
-        source: source.clone(),
-        constraint: constraint.clone(),
-        sha256: None,
-        replace: false,
-    };
+    let request = InstallRequest::new(source, constraint);
     let fits =
         |before: &&SelectedProvider| before.source == *source && constraint.allows(&before.version);
     let chosen = match (dev_override(places, source).await, before.filter(fits)) {
@@ -197,7 +192,11 @@ async fn find_or_download(
     chosen: &SelectedProvider,
 ) -> Result<PathBuf, Error> {
     let other = match find_local(places, chosen).await? {
-        Ok(program) => return Ok(program),
+        Ok(program) => {
+            let peers = places.peers();
+            peers.complete_in_background(places, chosen, &program);
+            return Ok(program);
+        }
         Err(other) => other,
     };
     // Download in a separate task, so that the download continues if the caller is cancelled and
@@ -210,7 +209,7 @@ async fn find_or_download(
     })
 }
 
-/// Downloads the selected provider executable from another member, or else from a registry or
+/// Downloads the selected provider from another member, or else from a registry or
 /// mirror.
 ///
 /// `other` is the error to return if no source has the provider, in place of a generic "not found".
@@ -254,12 +253,7 @@ pub async fn newest_available_locally(
     source: &Address,
     constraint: &Constraint,
 ) -> Result<Option<SelectedProvider>, Error> {
-    let request = InstallRequest {
-        source: source.clone(),
-        constraint: constraint.clone(),
-        sha256: None,
-        replace: false,
-    };
+    let request = InstallRequest::new(source, constraint);
     let places = places.clone();
     run_blocking(move || {
         let mut packages = places.packages(&request.source)?;
@@ -289,10 +283,8 @@ pub async fn local_executable(
 
 pub(super) fn exact_request(chosen: &SelectedProvider) -> InstallRequest {
     InstallRequest {
-        source: chosen.source.clone(),
-        constraint: Constraint::exactly(&chosen.version),
         sha256: Some(chosen.sha256.clone()),
-        replace: false,
+        ..InstallRequest::new(&chosen.source, &Constraint::exactly(&chosen.version))
     }
 }
 

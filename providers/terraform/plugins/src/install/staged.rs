@@ -1,31 +1,26 @@
 //! Stages a package in a temporary directory, so that the installation is a single atomic rename.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt, symlink};
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use ring::digest::{Context, SHA256, digest};
+use anneal_file_lock::FileLock;
+use ring::digest::{Context, SHA256};
 use rustix::fs::{CWD, FlockOperation, RenameFlags, flock, renameat_with};
 use tempfile::TempDir;
 use zip::ZipArchive;
 
 use super::address::Address;
-use super::digest::hex;
+use super::digest::{DigestCache, hex};
 use super::error::Error;
 use super::folder::{find_executable, is_program_name};
+use super::listing::{
+    ListedFile, Listing, PACKAGE_MAX_BYTES, PACKAGE_MAX_DEPTH, PACKAGE_MAX_FILES, is_executable,
+};
 
-/// Maximum unpacked size of a package. The largest known package is 700 MB.
-pub(super) const PACKAGE_MAX_BYTES: u64 = 4 * 1024 * 1024 * 1024;
-/// Maximum number of files in a package. Known packages have fewer than ten.
-pub(super) const PACKAGE_MAX_FILES: usize = 1_000;
-/// Maximum directory depth within a package.
-pub(super) const PACKAGE_MAX_DEPTH: usize = 16;
 const BLOCK_BYTES: usize = 256 * 1024;
 /// Name prefix of staging directories.
 const STAGING_PREFIX: &str = ".new-";
@@ -37,10 +32,22 @@ const LOCKED_WITHIN: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(super) struct StagedPackage {
     staging: StagingDir,
+    files: Listing,
+    /// The file name of the executable.
+    program: String,
     /// The SHA-256 digest of the executable.
     pub(super) sha256: String,
     /// The digest of all files, in Terraform's `h1:…` format.
     pub(super) contents: String,
+}
+
+/// The grounds on which a staged package may replace an installed package.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Precedence {
+    /// A user has asked to install the staged package.
+    pub(super) is_explicit: bool,
+    /// The lock file of the configuration that needs the provider names the staged package.
+    pub(super) is_locked: bool,
 }
 
 /// The error returned when the destination already holds a different build of the provider.
@@ -128,7 +135,8 @@ impl StagedPackage {
             if entry.is_symlink() {
                 return Err(damaged(format!("entry `{name}` is a symbolic link")));
             }
-            let added = writing.add(&name, &mut entry);
+            let may_run = entry.unix_mode().is_some_and(is_executable);
+            let added = writing.add(&name, may_run, &mut entry);
             added.map_err(|failed| failed.into_error(&damaged))?;
         }
         writing.finish(source, shown)
@@ -159,10 +167,9 @@ impl StagedPackage {
                     }
                     open.push((path, format!("{name}/")));
                 } else if path.is_file() {
-                    let mut file =
-                        File::open(&path).map_err(|error| Error::from_io("read", &path, &error))?;
-                    let added = writing.add(&name, &mut file);
-                    added.map_err(|failed| failed.into_error(&invalid))?;
+                    let may_run = (path.metadata())
+                        .is_ok_and(|file| is_executable(file.permissions().mode()));
+                    writing.copy(&name, may_run, &path, &invalid)?;
                 }
             }
         }
@@ -189,31 +196,51 @@ impl StagedPackage {
         let licences = beside.filter(|path| is_licence(path) && path.is_file());
         for path in std::iter::once(program.to_owned()).chain(licences) {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            let mut file =
-                File::open(&path).map_err(|error| Error::from_io("read", &path, &error))?;
-            let added = writing.add(&name, &mut file);
-            added.map_err(|failed| failed.into_error(&invalid))?;
+            writing.copy(&name, false, &path, &invalid)?;
         }
         writing.finish(source, &program.display())
     }
 
-    /// Atomically moves the package to `place`. An installed executable with the same digest is
-    /// left untouched.
+    /// Builds the package that `files` lists. `paths` holds the content of each file, in order.
+    pub(super) fn assemble(
+        files: &Listing,
+        paths: &[PathBuf],
+        source: &Address,
+        own: &Path,
+    ) -> Result<Self, Error> {
+        const SHOWN: &str = "the package of another member";
+        let invalid = |reason: String| {
+            let message = format!("{SHOWN} is invalid: {reason}");
+            Error::permanent(message, "reinstall the provider on that member")
+        };
+        let mut writing = PackageWriter::begin(own)?;
+        for ((name, file), path) in files.0.iter().zip(paths) {
+            writing.copy(name, file.is_executable, path, &invalid)?;
+        }
+        writing.finish(source, &SHOWN)
+    }
+
+    /// Atomically moves the package to `place`, unless the installed package is to be kept. Returns
+    /// the path of the executable.
     ///
     /// # Errors
     ///
-    /// Returns `Ok(Err(DestinationOccupied))` if a different build is installed and `replace` is
-    /// `false`.
+    /// Returns `Ok(Err(DestinationOccupied))` if a different build is installed, and the
+    /// installation is not explicit.
     pub(super) fn install_at(
         self,
         place: &Path,
         source: &Address,
-        replace: bool,
-        digest_of: &dyn Fn(&Path) -> Result<String, Error>,
+        precedence: Precedence,
+        digests: &DigestCache,
     ) -> Result<Result<PathBuf, DestinationOccupied>, Error> {
         let failed = |error: io::Error| Error::from_io("write to", place, &error);
         let parent = place.parent().unwrap_or(place);
         fs::create_dir_all(parent).map_err(failed)?;
+        // Other processes of this host install packages too. The lock keeps the installed package
+        // in place from the comparison until the swap.
+        let lock = File::open(parent).and_then(FileLock::exclusive);
+        let _lock = lock.map_err(failed)?;
         let moved = renameat_with(CWD, self.staging.path(), CWD, place, RenameFlags::NOREPLACE);
         match moved {
             Ok(()) => {
@@ -221,31 +248,56 @@ impl StagedPackage {
                 let _ = self.staging.dir.keep();
             }
             Err(rustix::io::Errno::EXIST) => {
-                let existing = find_executable(place, source)?;
-                if let Some(existing) = existing {
-                    if digest_of(&existing)? == self.sha256 {
-                        return Ok(Ok(existing));
-                    }
-                    if !replace {
+                if let Some(existing) = find_executable(place, source)? {
+                    if digests.sha256_of(&existing)? == self.sha256 {
+                        let installed = Listing::read_installed(place, digests)?;
+                        if !self.supersedes(&installed, precedence) {
+                            return Ok(Ok(existing));
+                        }
+                        self.keep_former_names(place, source).map_err(failed)?;
+                    } else if !precedence.is_explicit {
                         return Ok(Err(DestinationOccupied));
                     }
                 }
                 // Atomically swap the staged package with the installed package. The old package
-                // ends up in the staging directory, which is removed on drop.
+                // ends up in the staging directory, which is removed on drop. A plugin that runs
+                // from the old package keeps its open executable.
                 renameat_with(CWD, self.staging.path(), CWD, place, RenameFlags::EXCHANGE)
                     .map_err(|error| failed(error.into()))?;
             }
             Err(error) => return Err(failed(error.into())),
         }
         sync_dir(parent).map_err(failed)?;
-        let program = find_executable(place, source)?;
-        let gone = || {
-            Error::transient(
-                "the package was removed during the installation",
-                "try again",
-            )
-        };
-        program.map(Ok).ok_or_else(gone)
+        Ok(Ok(place.join(self.program)))
+    }
+
+    /// Returns whether this package replaces `installed`, which has the same executable.
+    fn supersedes(&self, installed: &Listing, precedence: Precedence) -> bool {
+        if installed.contents() == self.contents {
+            return false;
+        }
+        let staged_files = self.files.0.len();
+        let installed_files = installed.0.len();
+        // Another stack's lock file may name the installed package. Without a lock file or a user's
+        // request, only an executable that lacks the rest of its package is replaced.
+        precedence.is_locked
+            || (precedence.is_explicit && staged_files >= installed_files)
+            || (installed_files == 1 && staged_files > 1)
+    }
+
+    /// Links each name that the executable has in `place` to the staged executable.
+    ///
+    /// Running plans, engines and supervisors remember the executable's path, and start further
+    /// plugins from it. The links arrive with the swap, so that path is valid at every moment.
+    fn keep_former_names(&self, place: &Path, source: &Address) -> io::Result<()> {
+        for entry in fs::read_dir(place)? {
+            let name = entry?.file_name();
+            let link = self.staging.path().join(&name);
+            if name.to_str().is_some_and(|it| is_program_name(it, source)) && !link.exists() {
+                symlink(&self.program, link)?;
+            }
+        }
+        sync_dir(self.staging.path())
     }
 }
 
@@ -278,8 +330,7 @@ impl AddFileError {
 struct PackageWriter {
     staging: StagingDir,
     left_bytes: u64,
-    /// SHA-256 digests by file name.
-    files: BTreeMap<String, String>,
+    files: Listing,
 }
 
 impl PackageWriter {
@@ -287,11 +338,24 @@ impl PackageWriter {
         Ok(Self {
             staging: StagingDir::create_in(own)?,
             left_bytes: PACKAGE_MAX_BYTES,
-            files: BTreeMap::new(),
+            files: Listing::default(),
         })
     }
 
-    fn add(&mut self, name: &str, from: &mut dyn Read) -> Result<(), AddFileError> {
+    /// Adds the file at `from`. `invalid` builds the error for a file that a package cannot have.
+    fn copy(
+        &mut self,
+        name: &str,
+        may_run: bool,
+        from: &Path,
+        invalid: &dyn Fn(String) -> Error,
+    ) -> Result<(), Error> {
+        let mut file = File::open(from).map_err(|error| Error::from_io("read", from, &error))?;
+        let added = self.add(name, may_run, &mut file);
+        added.map_err(|failed| failed.into_error(invalid))
+    }
+
+    fn add(&mut self, name: &str, may_run: bool, from: &mut dyn Read) -> Result<(), AddFileError> {
         let outside = || {
             AddFileError::Read(format!(
                 "entry `{name}` points outside the package directory"
@@ -302,7 +366,8 @@ impl PackageWriter {
         if name.contains(['\\', '\0', '\n']) || !path.components().all(is_plain) {
             return Err(outside());
         }
-        if path.components().count() > PACKAGE_MAX_DEPTH || self.files.len() >= PACKAGE_MAX_FILES {
+        if path.components().count() > PACKAGE_MAX_DEPTH || self.files.0.len() >= PACKAGE_MAX_FILES
+        {
             let reason = format!(
                 "the package has more than {PACKAGE_MAX_FILES} files or is nested too deeply"
             );
@@ -317,6 +382,7 @@ impl PackageWriter {
         };
         fs::create_dir_all(path.parent().unwrap_or(&path)).map_err(failed)?;
         let mut file = File::create_new(&path).map_err(failed)?;
+        let left_before = self.left_bytes;
         let mut context = Context::new(&SHA256);
         let mut block = vec![0; BLOCK_BYTES];
         loop {
@@ -334,15 +400,22 @@ impl PackageWriter {
             context.update(&block[..read]);
             file.write_all(&block[..read]).map_err(failed)?;
         }
+        if may_run {
+            let mode = Permissions::from_mode(0o755);
+            file.set_permissions(mode).map_err(failed)?;
+        }
         file.sync_all().map_err(failed)?;
-        let sha256 = hex(context.finish().as_ref());
-        self.files.insert(name.to_owned(), sha256);
+        let listed = ListedFile {
+            sha256: hex(context.finish().as_ref()),
+            bytes: left_before - self.left_bytes,
+            is_executable: may_run,
+        };
+        self.files.0.insert(name.to_owned(), listed);
         Ok(())
     }
 
     fn finish(self, source: &Address, shown: &dyn Display) -> Result<StagedPackage, Error> {
-        let mut files = self.files.iter();
-        let Some((name, sha256)) = files.find(|(name, _)| is_program_name(name, source)) else {
+        let Some((name, program)) = self.files.executable(source) else {
             let message = format!("{shown} contains no executable for this provider");
             return Err(Error::permanent(
                 message,
@@ -358,21 +431,13 @@ impl PackageWriter {
         fs::set_permissions(self.staging.path(), may_run).map_err(failed)?;
         sync_dir(self.staging.path()).map_err(failed)?;
         Ok(StagedPackage {
-            sha256: sha256.clone(),
-            contents: contents_digest(&self.files),
+            program: name.clone(),
+            sha256: program.sha256.clone(),
+            contents: self.files.contents(),
+            files: self.files,
             staging: self.staging,
         })
     }
-}
-
-/// Computes Go's `h1:` directory hash: the SHA-256 of a sorted list of file digests and names.
-pub(super) fn contents_digest(files: &BTreeMap<String, String>) -> String {
-    let lines: String = files
-        .iter()
-        .map(|(name, sha256)| format!("{sha256}  {name}\n"))
-        .collect();
-    let digest = digest(&SHA256, lines.as_bytes());
-    format!("h1:{}", STANDARD.encode(digest))
 }
 
 fn sync_dir(dir: &Path) -> io::Result<()> {

@@ -16,8 +16,7 @@ use super::router::Router;
 use super::{PluginProvider, base_schema, describe_type};
 use crate::builtin::{self, BuiltinProvider};
 use crate::install::{
-    Address, Constraint, ProviderSources, SelectedProvider, choose, local_executable,
-    newest_available_locally,
+    Address, Constraint, ProviderSources, SelectedProvider, choose, offer, requested_file,
 };
 use crate::portable::PortableState;
 use crate::provision::{self, Provisioners};
@@ -178,7 +177,7 @@ impl Hosts for TerraformProviders {
     async fn here(&self, source: &str, versions: &str) -> Result<Option<Json>, String> {
         let source: Address = source.parse().map_err(|error| format!("{error}"))?;
         let versions: Constraint = versions.parse().map_err(|error| format!("{error}"))?;
-        let here = newest_available_locally(&self.places()?, &source, &versions).await;
+        let here = offer(&self.places()?, &source, &versions).await;
         let program = here
             .map_err(|error| error.to_string())?
             .map(serde_json::to_value);
@@ -189,8 +188,8 @@ impl Hosts for TerraformProviders {
         if program == BUILTIN_PROGRAM {
             return Ok(None);
         }
-        let chosen = serde_json::from_value(program.clone()).map_err(|error| error.to_string())?;
-        let file = local_executable(&self.places()?, &chosen).await;
+        let request = serde_json::from_value(program.clone()).map_err(|error| error.to_string())?;
+        let file = requested_file(&self.places()?, &request).await;
         file.map_err(|error| error.to_string())
     }
 

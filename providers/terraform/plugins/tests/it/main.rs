@@ -4,6 +4,7 @@ mod choose;
 mod host;
 mod install;
 mod locked;
+mod packages;
 mod peers;
 mod servers;
 mod settings;
