@@ -22,8 +22,8 @@ const PART_BYTES: [usize; 3] = [4 << 10, 16 << 10, 64 << 10];
 pub struct Bundle {
     /// The size of each file, in bytes.
     pub files: BTreeMap<FileId, u64>,
-    /// The files that only a run needs. A commit stores them like the others, but they enter no
-    /// backup, and are collected once the run has ended.
+    /// The files that only a run needs. They are replicated like the others, but enter no backup,
+    /// and are collected once the run has ended.
     pub temporary: BTreeMap<FileId, u64>,
     /// Data that only the bundle's owner interprets, such as the paths of the files.
     pub data: Vec<u8>,

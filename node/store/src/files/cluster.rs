@@ -19,9 +19,7 @@ pub(crate) trait Cluster: Send + Sync {
     fn references(&self, namespace: Option<&str>) -> BTreeSet<FileId>;
 
     /// Returns the referenced bundles whose temporary files are still needed.
-    fn running(&self) -> BTreeSet<FileId> {
-        self.references(None)
-    }
+    fn running(&self) -> BTreeSet<FileId>;
 }
 
 /// A member of the cluster.

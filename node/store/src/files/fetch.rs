@@ -1,9 +1,9 @@
 //! Fetches files and whole bundles from other members.
 
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     io,
-    sync::{Condvar, Mutex, PoisonError},
+    sync::{Condvar, Mutex, MutexGuard, PoisonError},
 };
 
 use anneal_proto::peer::v1::FileChunk;
@@ -61,64 +61,128 @@ impl Drop for Claim<'_> {
     }
 }
 
-/// The referenced bundles that this member durably had in full, with the number of lost files at
-/// that time. Any further loss invalidates the set.
-pub(super) type CompleteBundles = Mutex<(u64, BTreeSet<FileId>)>;
+/// What earlier fetches have achieved, so that a scan of the state need not repeat them.
+#[derive(Default)]
+pub(super) struct Fetched {
+    /// The number of lost files at that time. Any further loss invalidates the other fields.
+    losses: u64,
+    /// The referenced bundles that this member durably has, apart from their temporary files.
+    complete: BTreeSet<FileId>,
+    /// The running bundles whose temporary files this member has, or has searched for in vain.
+    searched: BTreeSet<FileId>,
+}
+
+/// The bundles that a source has only in part.
+#[derive(Default)]
+pub(super) struct Incomplete {
+    /// The bundles that lack their listing, or a file that is not temporary.
+    pub(super) permanent: BTreeSet<FileId>,
+    /// The bundles that lack a wanted temporary file.
+    pub(super) temporary: BTreeSet<FileId>,
+}
 
 impl FileStore {
-    /// Durably stores every bundle that the state refers to. Returns the bundles with a file that
-    /// no reachable member has. Reads no file if the references have not changed.
+    /// Durably stores every bundle that the state refers to, and the temporary files of the running
+    /// bundles. Returns the bundles with a file that no reachable member has. Reads no file if the
+    /// references have not changed.
+    ///
+    /// A missing temporary file is not reported, and is searched for only once. No backup holds such
+    /// a file, and a stack that is being deleted counts as running long after its files are gone.
     pub(crate) fn fetch_referenced(&self) -> io::Result<BTreeSet<FileId>> {
         let losses = *self.local().losses().borrow();
         let referenced = self.inner.cluster.references(None);
-        // Only a referenced bundle is safe from collection without being used.
-        let is_referenced = |id: &FileId| referenced.contains(id);
-        lock(&self.inner.complete).1.retain(is_referenced);
-        let incomplete = self.obtain_bundles(&referenced, &Source::any())?;
-        *lock(&self.inner.complete) = (losses, &referenced - &incomplete);
-        Ok(incomplete)
+        let running = &self.inner.cluster.running() & &referenced;
+        let unsearched = {
+            // Only a referenced bundle is safe from collection without being used, and only a
+            // running bundle keeps its temporary files.
+            let mut fetched = self.fetched();
+            fetched.complete.retain(|id| referenced.contains(id));
+            fetched.searched.retain(|id| running.contains(id));
+            &running - &fetched.searched
+        };
+        let incomplete = self.obtain_bundles(&referenced, &unsearched, &Source::any())?;
+        *lock(&self.inner.fetched) = Fetched {
+            losses,
+            complete: &referenced - &incomplete.permanent,
+            searched: &running - &incomplete.permanent,
+        };
+        Ok(incomplete.permanent)
     }
 
-    /// Durably stores bundles with their files. Returns the bundles that the source has only in part.
-    pub(super) fn obtain_bundles(
+    /// Durably stores the temporary files of the running bundles, even if an earlier search has
+    /// failed. Returns the size of each file that this member then has.
+    pub(super) fn fetch_temporary(&self) -> io::Result<BTreeMap<FileId, u64>> {
+        let running = self.inner.cluster.running();
+        self.obtain_bundles(&running, &running, &Source::any())?;
+        let mut files = BTreeMap::new();
+        for id in running {
+            files.extend(self.local().bundle(id)?.unwrap_or_default().temporary);
+        }
+        files.retain(|id, _| self.contains(*id));
+        Ok(files)
+    }
+
+    /// Durably stores the bundles that another member sends. Returns how many remain incomplete.
+    pub(super) fn receive(&self, bundles: &BTreeSet<FileId>, source: &Source) -> io::Result<usize> {
+        // A bundle that the state does not refer to yet is being committed, and is about to run.
+        let cluster = &self.inner.cluster;
+        let finished = &cluster.references(None) - &cluster.running();
+        let incomplete = self.obtain_bundles(bundles, &(bundles - &finished), source)?;
+        Ok(incomplete.permanent.union(&incomplete.temporary).count())
+    }
+
+    fn fetched(&self) -> MutexGuard<'_, Fetched> {
+        let losses = *self.local().losses().borrow();
+        let mut fetched = lock(&self.inner.fetched);
+        if fetched.losses != losses {
+            *fetched = Fetched {
+                losses,
+                ..Fetched::default()
+            };
+        }
+        fetched
+    }
+
+    /// Durably stores `bundles` with their files, and with the temporary files of those that are in
+    /// `with_temporary`.
+    fn obtain_bundles(
         &self,
         bundles: &BTreeSet<FileId>,
+        with_temporary: &BTreeSet<FileId>,
         source: &Source,
-    ) -> io::Result<BTreeSet<FileId>> {
-        let losses = *self.local().losses().borrow();
-        let pending: Vec<FileId> = match &*lock(&self.inner.complete) {
-            (known, complete) if *known == losses => {
-                bundles.difference(complete).copied().collect()
-            }
-            _ => bundles.iter().copied().collect(),
-        };
-        let mut incomplete = BTreeSet::new();
+    ) -> io::Result<Incomplete> {
+        let skipped = &self.fetched().complete - with_temporary;
+        let pending = Vec::from_iter(bundles.difference(&skipped).copied());
+        let mut incomplete = Incomplete::default();
         for batch in pending.chunks(BATCH_BUNDLES) {
             self.obtain(batch, source)?;
             let mut ids = self.local().parts(batch)?;
             self.obtain(&Vec::from_iter(ids.iter().copied()), source)?;
             let mut listings = Vec::new();
             for id in batch {
-                match self.local().bundle(*id)? {
-                    Some(mut bundle) => {
-                        // Only a commit copies temporary files. Later, they may be gone.
-                        if source.peer.is_some() {
-                            bundle.files.append(&mut bundle.temporary);
-                        }
-                        listings.push((*id, bundle.files));
-                    }
-                    None => incomplete.extend([*id]),
+                let Some(mut bundle) = self.local().bundle(*id)? else {
+                    incomplete.permanent.insert(*id);
+                    continue;
+                };
+                if !with_temporary.contains(id) {
+                    bundle.temporary.clear();
                 }
-            }
-            for (id, files) in &listings {
-                ids.extend(files.keys().chain([id]));
+                ids.extend(bundle.files.keys().chain(bundle.temporary.keys()));
+                ids.insert(*id);
+                listings.push((*id, bundle.files, bundle.temporary));
             }
             let mut ids = Vec::from_iter(ids);
             let missing = BTreeSet::from_iter(self.obtain(&ids, source)?);
             ids.retain(|id| !missing.contains(id));
             self.local().sync(&ids)?;
-            listings.retain(|(_, files)| files.keys().any(|id| missing.contains(id)));
-            incomplete.extend(listings.into_iter().map(|(id, _)| id));
+            for (id, files, temporary) in listings {
+                if files.keys().any(|file| missing.contains(file)) {
+                    incomplete.permanent.insert(id);
+                }
+                if temporary.keys().any(|file| missing.contains(file)) {
+                    incomplete.temporary.insert(id);
+                }
+            }
         }
         Ok(incomplete)
     }

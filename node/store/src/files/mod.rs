@@ -24,7 +24,7 @@ mod usage;
 
 use std::{
     io::{self, Read, Write},
-    sync::Arc,
+    sync::{Arc, Mutex},
 };
 
 use anneal_statemachine::level::Feature;
@@ -55,7 +55,7 @@ struct Inner {
     cluster: Arc<dyn Cluster>,
     peers: Peers,
     downloads: fetch::Downloads,
-    complete: fetch::CompleteBundles,
+    fetched: Mutex<fetch::Fetched>,
     usage: usage::UsageCache,
 }
 
@@ -72,7 +72,7 @@ impl FileStore {
             cluster,
             peers: Peers::new(own, channels, runtime),
             downloads: fetch::Downloads::default(),
-            complete: fetch::CompleteBundles::default(),
+            fetched: Mutex::default(),
             usage: usage::UsageCache::default(),
         };
         Self {
@@ -113,7 +113,10 @@ impl FileStore {
         let mut ids = Vec::from_iter(files.copied());
         self.fetch(&ids)?;
         ids.extend(parts.into_iter().chain([id]));
-        let copies = self.inner.peers.start(self.copy_to_quorum(id, bundle));
+        let mut bundles = vec![id];
+        bundles.extend(self.carrier(bundle.temporary.clone())?);
+        let copies = self.copy_to_quorum(bundles, bundle.bytes());
+        let copies = self.inner.peers.start(copies);
         self.local().sync(&ids)?;
         copies.wait()??;
         Ok(id)
@@ -165,7 +168,7 @@ fn not_found(missing: &[FileId]) -> io::Error {
     io::Error::new(io::ErrorKind::NotFound, text)
 }
 
-fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex
         .lock()
         .unwrap_or_else(std::sync::PoisonError::into_inner)

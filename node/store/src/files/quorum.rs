@@ -1,6 +1,10 @@
 //! Copies bundles to a quorum of voters: at a commit, and before the voters change.
 
-use std::{collections::BTreeSet, io, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    time::Duration,
+};
 
 use anneal_proto::peer::v1::ReplicateRequest;
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
@@ -19,6 +23,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The slowest transfer that a commit waits for.
 const MIN_BYTES_PER_SECOND: u64 = 1 << 20;
+/// The data of a carrier, which keeps its id apart from the ids of referenced bundles.
+const CARRIER_DATA: &[u8] = b"temporary files";
 
 /// Bundles to be copied from this member.
 struct Transfer {
@@ -30,29 +36,48 @@ struct Transfer {
 }
 
 impl FileStore {
-    /// Returns a future that copies a bundle until a quorum of the current voters has it. The
-    /// future counts this member, whose caller must sync the files.
+    /// Stores a bundle that lists the `temporary` files as ordinary ones, unless there are none.
+    ///
+    /// A member skips the temporary files of a bundle that it has fetched before: always in release
+    /// 0.4.0, and otherwise if its state, which may lag, says that the run has ended. The state never
+    /// refers to a carrier, so every receiver stores all of its files, and later collects its listing.
+    pub(super) fn carrier(&self, temporary: BTreeMap<FileId, u64>) -> io::Result<Option<FileId>> {
+        if temporary.is_empty() {
+            return Ok(None);
+        }
+        let carrier = Bundle {
+            files: temporary,
+            data: CARRIER_DATA.to_vec(),
+            ..Bundle::default()
+        };
+        let (id, _) = carrier.write(|mut content| Ok(self.put(&mut content)?.0))?;
+        Ok(Some(id))
+    }
+
+    /// Returns a future that copies `bundles`, whose files have a size of `bytes`, until a quorum of
+    /// the current voters has them. The future counts this member, whose caller must sync the files.
     pub(super) fn copy_to_quorum(
         &self,
-        id: FileId,
-        bundle: &Bundle,
+        bundles: Vec<FileId>,
+        bytes: u64,
     ) -> impl Future<Output = io::Result<()>> + use<> {
         let transfer = Transfer {
-            bundles: vec![id],
+            bundles,
             allows_incomplete: false,
-            limit: COMMIT_TIMEOUT + Duration::from_secs(bundle.bytes() / MIN_BYTES_PER_SECOND),
+            limit: COMMIT_TIMEOUT + Duration::from_secs(bytes / MIN_BYTES_PER_SECOND),
         };
         let store = self.clone();
         async move { store.spread(&transfer, None).await }
     }
 
-    /// Waits up to `limit` until a quorum of `voters` has every bundle that the state refers to.
-    /// After a timeout, the members continue to fetch the files in the background.
+    /// Waits up to `limit` until a quorum of `voters` has every bundle that the state refers to,
+    /// with the temporary files of open reviews and unfinished applies. After a timeout, the members
+    /// continue to fetch the files in the background.
     ///
     /// A file that no reachable member has is skipped. The members raise an alarm for that file,
     /// and refusing the change would leave no way to replace the member that lost it.
     pub(crate) async fn prepare_voters(&self, voters: Voters, limit: Duration) -> io::Result<()> {
-        let transfer = Transfer {
+        let mut transfer = Transfer {
             bundles: Vec::from_iter(self.inner.cluster.references(None)),
             allows_incomplete: true,
             limit,
@@ -62,7 +87,11 @@ impl FileStore {
         }
         let store = self.clone();
         let prepared = timeout(limit, async {
-            tokio::task::spawn_blocking(move || store.fetch_referenced()).await??;
+            let carrier = tokio::task::spawn_blocking(move || {
+                store.fetch_referenced()?;
+                store.carrier(store.fetch_temporary()?)
+            });
+            transfer.bundles.extend(carrier.await??);
             self.spread(&transfer, Some(voters)).await
         });
         let late = || io::Error::new(io::ErrorKind::TimedOut, "the files are still being copied");

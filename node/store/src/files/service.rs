@@ -68,9 +68,9 @@ impl Files for FilesService {
         let store = self.store.clone();
         let incomplete = run_blocking(move || {
             let _permit = permit;
-            store.obtain_bundles(&bundles, &source)
+            store.receive(&bundles, &source)
         });
-        let incomplete = incomplete.await?.len() as u64;
+        let incomplete = incomplete.await? as u64;
         Ok(Response::new(ReplicateResponse { incomplete }))
     }
 

@@ -2,6 +2,7 @@
 
 mod disk;
 mod replication;
+mod temporary;
 
 use std::{
     collections::BTreeSet,
@@ -29,6 +30,8 @@ struct FakeCluster {
     members: Mutex<Vec<Peer>>,
     voters: Mutex<Voters>,
     references: Mutex<Vec<(&'static str, FileId)>>,
+    /// The referenced bundles whose run has ended.
+    finished: Mutex<BTreeSet<FileId>>,
 }
 
 impl Cluster for FakeCluster {
@@ -48,6 +51,10 @@ impl Cluster for FakeCluster {
         let mut references = lock(&self.references).clone();
         references.retain(|(owner, _)| namespace.is_none_or(|wanted| wanted == *owner));
         references.into_iter().map(|(_, id)| id).collect()
+    }
+
+    fn running(&self) -> BTreeSet<FileId> {
+        &self.references(None) - &lock(&self.finished)
     }
 }
 
