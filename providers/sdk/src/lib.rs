@@ -38,6 +38,7 @@ pub mod name;
 pub mod os;
 pub mod path;
 pub mod process_id;
+pub mod process_tree;
 pub mod provider;
 #[doc(hidden)]
 pub mod provider_log;

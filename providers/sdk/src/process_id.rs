@@ -141,7 +141,10 @@ pub(crate) fn started_by(instance_id: &str, fencing_token: u64) -> Vec<ProcessId
 }
 
 /// Returns the processes whose environment contains all `tags` and satisfies `filter`.
-fn find_by_environment(tags: &[String], filter: impl Fn(&[u8]) -> bool) -> Vec<ProcessId> {
+pub(crate) fn find_by_environment(
+    tags: &[String],
+    filter: impl Fn(&[u8]) -> bool,
+) -> Vec<ProcessId> {
     let Ok(entries) = fs::read_dir("/proc") else {
         return Vec::new();
     };

@@ -113,6 +113,12 @@ impl Connection {
         }
     }
 
+    /// Returns whether [`Self::lock_holder`] takes the lock for a moment, and so must not be
+    /// interrupted.
+    pub fn probes_lock(&self) -> bool {
+        matches!(self.client, Client::Http(_))
+    }
+
     /// Returns who holds Terraform's lock on the state. The `http` protocol has no such query, so
     /// for that backend, this method takes and releases the lock.
     pub async fn lock_holder(&self) -> Result<Option<LockHolder>, Error> {
@@ -123,6 +129,14 @@ impl Connection {
             Client::Http(http) => http.lock_holder().await,
         }
     }
+}
+
+/// Awaits an operation that changes nothing, unless the plan that needs it is cancelled.
+pub async fn unless_cancelled<T>(
+    operation: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let result = anneal_provider_core::activity::unless_cancelled(operation).await;
+    result.map_err(|cancelled| Error::Request(cancelled.into()))?
 }
 
 /// Runs an operation to completion on the calling thread, which must not be running a task.

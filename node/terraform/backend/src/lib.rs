@@ -22,7 +22,7 @@ mod transport;
 mod workspaces;
 mod write;
 
-pub use crate::connection::{Backend, Connection, block_on};
+pub use crate::connection::{Backend, Connection, block_on, unless_cancelled};
 pub use crate::environment::Environment;
 pub use crate::error::Error;
 pub use crate::state::{LockHolder, Publisher, State};

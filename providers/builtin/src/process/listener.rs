@@ -10,6 +10,7 @@ use super::record::ProcessRecord;
 use anneal_provider_core::process_id::{
     INSTANCE_VARIABLE, ProcessId, RECORD_VARIABLE, record_name,
 };
+use anneal_provider_core::process_tree::descendants;
 
 /// The code of the `LISTEN` state in `/proc/net/tcp`.
 const TCP_LISTEN: &str = "0A";
@@ -131,26 +132,6 @@ fn find_open_socket(pid: i32, sockets: &[u64]) -> Option<u64> {
         let socket = number.parse().ok()?;
         sockets.contains(&socket).then_some(socket)
     })
-}
-
-/// Returns `process` and its descendants, excluding orphans that were reparented.
-fn descendants(process: i32) -> Vec<i32> {
-    let mut found = vec![process];
-    let mut next = 0;
-    while let Some(&pid) = found.get(next) {
-        next += 1;
-        let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else {
-            continue;
-        };
-        for thread in threads.flatten() {
-            let children = fs::read_to_string(thread.path().join("children")).unwrap_or_default();
-            let children = children
-                .split_whitespace()
-                .filter_map(|pid| pid.parse::<i32>().ok());
-            found.extend(children);
-        }
-    }
-    found
 }
 
 /// Returns the inodes of the sockets that accept connections to `at`. Empty if the address is not

@@ -2,7 +2,8 @@
 //!
 //! Starting a large plugin takes seconds, so each plugin is started once, as early as possible, and
 //! the same process serves schemas, validation, functions and the first provider configuration.
-//! Plugins are children of this process and die with it.
+//! Plugins are children of this process and die with it. If the plan's [`Activity`] is cancelled,
+//! every call fails at once, and the plugins are killed together with their programs.
 
 mod calls;
 mod identity;
@@ -19,6 +20,7 @@ mod session;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use anneal_provider_core::activity::{self, Activity};
 use anneal_terraform::SchemaKind;
@@ -31,7 +33,7 @@ use anneal_tf_plan::{
 use anneal_tf_syntax::{Diagnostic, Diagnostics};
 use anneal_tf_value::Value;
 use anneal_tf_value::schema::{FunctionSchema, Schema};
-use futures_util::{StreamExt as _, stream};
+use futures_util::{StreamExt as _, future::join_all, stream};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
@@ -46,6 +48,9 @@ use pool::Processes;
 pub use pool::{PluginPool, PoolLimits};
 use response::Reporter;
 use session::Session;
+
+/// How long a cancelled plan waits for its ephemeral resources to close.
+const CANCELLED_CLOSE_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// The providers that a configuration uses, with the versions that it accepts.
 pub type Requirements = BTreeMap<ProviderAddress, VersionConstraints>;
@@ -70,6 +75,7 @@ pub struct Plugins {
     stops_on_drop: AtomicBool,
     starting: Mutex<JoinSet<()>>,
     processes: Arc<Processes>,
+    activity: Activity,
 }
 
 impl Plugins {
@@ -109,6 +115,7 @@ impl Plugins {
             stops_on_drop: AtomicBool::new(false),
             starting: Mutex::default(),
             processes,
+            activity: Activity::current(),
         })
     }
 
@@ -133,9 +140,7 @@ impl Plugins {
         if provider.is_builtin() {
             return Ok("builtin".into());
         }
-        let selected = self
-            .runtime()
-            .block_on(self.plugin(provider)?.selection())?;
+        let selected = self.wait(self.plugin(provider)?.selection())?;
         serde_json::to_value(selected).map_err(|error| error.to_string())
     }
 
@@ -145,7 +150,7 @@ impl Plugins {
     ///
     /// Returns an error if the provider cannot be installed, or does not report its schemas.
     pub fn schemas_json(&self, provider: &ProviderAddress) -> Result<String, String> {
-        let schemas = self.runtime().block_on(self.plugin(provider)?.schemas())?;
+        let schemas = self.wait(self.plugin(provider)?.schemas())?;
         schemas.cache.to_json()
     }
 
@@ -179,6 +184,12 @@ impl Plugins {
         self.processes.runtime()
     }
 
+    /// Blocks until `call` has ended, or the plan is cancelled.
+    fn wait<T>(&self, call: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+        self.runtime()
+            .block_on(self.activity.unless_cancelled(call))?
+    }
+
     fn plugin(&self, provider: &ProviderAddress) -> Result<&Arc<Plugin>, String> {
         let plugin = self.plugins.get(provider);
         plugin.ok_or_else(|| format!("the configuration does not require the provider {provider}"))
@@ -190,7 +201,7 @@ impl Plugins {
         kind: SchemaKind,
         name: &str,
     ) -> Result<Option<Arc<Schema>>, String> {
-        let schemas = self.runtime().block_on(self.plugin(provider)?.schemas())?;
+        let schemas = self.wait(self.plugin(provider)?.schemas())?;
         Ok(schemas
             .get(kind, name)?
             .map(|typed| Arc::clone(&typed.schema)))
@@ -208,7 +219,8 @@ impl Plugins {
             .enumerate()
             .map(|(position, request)| async move {
                 let mut reporter = Reporter::default();
-                let result = call(request, &mut reporter).await;
+                let result = self.activity.unless_cancelled(call(request, &mut reporter));
+                let result = result.await.unwrap_or_else(|it| Err(it.into()));
                 (position, self.finish(reporter, result))
             });
         let responses = stream::iter(calls).buffer_unordered(self.parallelism);
@@ -218,7 +230,7 @@ impl Plugins {
 
     fn single<T>(&self, call: impl AsyncFnOnce(&mut Reporter) -> Result<T, String>) -> Response<T> {
         let mut reporter = Reporter::default();
-        let result = self.runtime().block_on(call(&mut reporter));
+        let result = self.wait(call(&mut reporter));
         self.finish(reporter, result)
     }
 
@@ -267,7 +279,7 @@ impl Providers for Plugins {
 
     fn resource_types(&self, provider: &ProviderAddress, mode: ResourceMode) -> Vec<String> {
         let plugin = self.plugin(provider);
-        let schemas = plugin.and_then(|plugin| self.runtime().block_on(plugin.schemas()));
+        let schemas = plugin.and_then(|plugin| self.wait(plugin.schemas()));
         schemas.map_or_else(
             |_| Vec::new(),
             |it| it.cache.names(calls::schema_kind(mode)),
@@ -369,9 +381,7 @@ impl Providers for Plugins {
         provider: &ProviderAddress,
         name: &str,
     ) -> Result<Option<Arc<FunctionSchema>>, String> {
-        self.runtime()
-            .block_on(self.plugin(provider)?.schemas())?
-            .function(name)
+        self.wait(self.plugin(provider)?.schemas())?.function(name)
     }
 
     fn call_function(
@@ -380,7 +390,7 @@ impl Providers for Plugins {
         name: &str,
         arguments: &[Value],
     ) -> Result<Value, String> {
-        self.runtime().block_on(async {
+        self.wait(async {
             self.unconfigured(provider)
                 .await?
                 .call_function(name, arguments)
@@ -395,8 +405,23 @@ impl Drop for Plugins {
         // pool's runtime, which outlives this value.
         lock(&self.starting).abort_all();
         let sessions = self.plugins.values().flat_map(|it| it.sessions());
+        let sessions: Vec<_> = sessions.collect();
+        let closing = join_all(sessions.iter().map(|it| it.close_ephemerals()));
+        let mut closing = Box::pin(closing);
+        let closed = self.activity.unless_cancelled(&mut closing);
+        if self.runtime().block_on(closed).is_err() {
+            self.runtime().block_on(async {
+                // A resource that is not closed in time expires by itself.
+                let _ = tokio::time::timeout(CANCELLED_CLOSE_TIMEOUT, closing).await;
+                join_all(sessions.iter().map(|it| it.process.abort())).await;
+            });
+            return;
+        }
+        drop(closing);
+        // The next plan may take a process as soon as it is in the pool.
+        self.plugins.values().for_each(|it| it.remove_markers());
         let may_reuse = !*self.stops_on_drop.get_mut();
-        self.processes.release(sessions.collect(), may_reuse);
+        self.processes.release(sessions, may_reuse);
     }
 }
 

@@ -6,18 +6,23 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anneal_provider_core::process_id::ProcessId;
 use anneal_provider_core::provider_log::ProviderLog;
-use anneal_provider_core::{Companion, Sandbox, Seals, without_credentials};
+use anneal_provider_core::{Companion, Sandbox, Seals, process_tree, without_credentials};
+use ring::rand::{SystemRandom, generate};
 
 use crate::call_error::CallError;
 use crate::client::{Client, Version};
 use crate::isolation::PluginSandbox;
+use crate::plan_programs::{self, PlanMarker, TAG_VARIABLE};
 use crate::pool::{PluginLease, Pool, PoolEntry};
 use crate::supervisor::message::PluginSpec;
 use crate::supervisor::{Lifetime, PluginProcess, StartError, StartProblem, UnreadLog, command};
 
 /// How long a plugin may take to complete its handshake. Matches Terraform's plugin library.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the plugin of a cancelled plan may take to acknowledge `StopProvider`.
+const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum path length of the temporary directory that holds plugin sockets. If the path is longer,
 /// `/tmp` is used instead, because a Unix socket path is limited to 107 bytes.
 const TEMP_DIR_MAX_BYTES: usize = 64;
@@ -27,6 +32,10 @@ pub struct ChildPlugin {
     process: PluginProcess,
     client: Client,
     entry: Option<PoolEntry>,
+    /// `None` if the process exited right after its handshake.
+    id: Option<ProcessId>,
+    /// See [`plan_programs`].
+    tag: String,
 }
 
 impl ChildPlugin {
@@ -76,6 +85,12 @@ impl ChildPlugin {
         })?;
         let mut command = command(&companion.program, &spec, sockets.path());
         without_credentials(&mut command).kill_on_drop(true);
+        let tag = generate(&SystemRandom::new()).map_err(|_| {
+            let message = format!("provider {name}: cannot generate random bytes");
+            StartError::new(StartProblem::Supervisor, message)
+        })?;
+        let tag = format!("{:032x}", u128::from_le_bytes(tag.expose()));
+        command.env(TAG_VARIABLE, &tag);
         if sandbox.is_none() {
             command.current_dir(directory);
         }
@@ -84,10 +99,26 @@ impl ChildPlugin {
         let version = Version::of(process.version).expect("the handshake checks the version");
         let client = Client::new(process.channel.clone(), version, Seals::default());
         Ok(Self {
+            id: ProcessId::of(process.pid.cast_signed()),
             process,
             client,
             entry: None,
+            tag,
         })
+    }
+
+    /// Returns the plugin's process.
+    pub fn id(&self) -> Option<&ProcessId> {
+        self.id.as_ref()
+    }
+
+    /// Records that a plan is using the plugin, so that its programs are killed after a crash.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the host directory cannot be written.
+    pub fn mark_planning(&self, host_dir: &Path) -> std::io::Result<PlanMarker> {
+        PlanMarker::create(host_dir, &self.tag)
     }
 
     /// Counts the plugin against the memory budget of the host, and stops idle plugins to make room.
@@ -131,6 +162,16 @@ impl ChildPlugin {
     /// Shuts the plugin down and waits until the process has exited.
     pub async fn stop(&self) {
         self.process.stop().await;
+    }
+
+    /// Asks the plugin to stop its calls, and then kills it and all programs that it has started.
+    pub async fn abort(&self) {
+        // A plugin that exits when it is asked to stop no longer leads to its programs.
+        let known = self.id.iter().flat_map(process_tree::members).collect();
+        // The plugin is killed whatever it responds.
+        let _ = tokio::time::timeout(STOP_TIMEOUT, self.client.stop()).await;
+        plan_programs::kill(known, &self.tag);
+        self.process.kill().await;
     }
 }
 

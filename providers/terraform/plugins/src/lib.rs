@@ -24,6 +24,7 @@ mod installed;
 mod isolation;
 pub mod plan;
 mod plan_conditions;
+mod plan_programs;
 mod planned_reads;
 mod pool;
 mod portable;
@@ -58,8 +59,9 @@ pub use file_access::{CONFIGURATIONS_DIR, FileAccess, directory_name, local_dire
 pub use host::{Executable, Host, PluginTimeouts};
 pub use isolation::{PluginSandbox, runs_programs, schema_key};
 pub use plan_conditions::PlanConditions;
+pub use plan_programs::{PlanMarker, kill_abandoned_programs};
 pub use planned_reads::ReadSource;
-pub use pool::{PluginLease, PoolEntry, set_plugin_memory};
+pub use pool::{PluginLease, PoolEntry, plugin_memory, set_plugin_memory};
 pub use portable::PortableState;
 pub use provider::TerraformProviders;
 pub use provision::{ProvisionRequest, ProvisionWhen, Provisioners};

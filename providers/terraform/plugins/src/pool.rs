@@ -15,6 +15,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anneal_file_lock::FileLock;
 use anneal_provider_core::blocking::blocking;
 use anneal_provider_core::process_id::ProcessId;
+use anneal_provider_core::process_tree;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
@@ -41,7 +42,8 @@ pub fn set_plugin_memory(bytes: u64) {
     BUDGET.get_or_init(|| bytes);
 }
 
-fn budget() -> u64 {
+/// Returns how many bytes of private memory the plugins on this host may use together.
+pub fn plugin_memory() -> u64 {
     *BUDGET.get_or_init(|| {
         let memory = anneal_memory::MemoryMonitor::local(None).memory();
         memory.map_or(u64::MAX, |memory| memory.limit / MEMORY_DIVISOR)
@@ -118,7 +120,7 @@ impl Pool {
     pub(crate) fn of(host_dir: &Path) -> Self {
         Self {
             directory: host_dir.join("terraform/pool"),
-            budget: budget(),
+            budget: plugin_memory(),
         }
     }
 
@@ -221,9 +223,7 @@ fn inspect(path: PathBuf) -> io::Result<Occupant> {
         |known: &Registration| known.started.elapsed().is_ok_and(|age| age < STARTING_TIME);
     let is_starting = idle_since.is_none() && known.as_ref().is_none_or(is_young);
     let process = known.map(|known| known.process);
-    let bytes = process
-        .as_ref()
-        .map_or(0, |process| private_bytes(process.pid));
+    let bytes = (process.as_ref()).map_or(0, |process| process_tree::usage(process).bytes);
     Ok(Occupant {
         path,
         process,
@@ -247,21 +247,6 @@ fn evict(occupant: &Occupant) -> io::Result<bool> {
         process.signal(Signal::TERM);
     }
     Ok(true)
-}
-
-/// Returns the anonymous memory of a process and its children. Executables are not counted, because
-/// all processes of a provider share them.
-fn private_bytes(pid: i32) -> u64 {
-    let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
-    let (status, children) = (read("status"), read(&format!("task/{pid}/children")));
-    let own = status
-        .lines()
-        .find_map(|line| line.strip_prefix("RssAnon:"));
-    let own_kib: Option<u64> = own.and_then(|line| line.split_whitespace().next()?.parse().ok());
-    let children = children
-        .split_whitespace()
-        .filter_map(|child| child.parse().ok());
-    own_kib.unwrap_or(0) * 1024 + children.map(private_bytes).sum::<u64>()
 }
 
 #[cfg(test)]

@@ -7,10 +7,13 @@ use std::sync::{Arc, Mutex};
 use anneal_provider_core::activity::{Activity, Operation};
 use anneal_terraform::install::{ProviderPackage, Requirement, SelectedProvider, resolve};
 use anneal_terraform::wire::Empty;
-use anneal_terraform::{ChildPlugin, PluginLease, ReadSource, SchemaCache, SchemaKind, schema_key};
+use anneal_terraform::{
+    ChildPlugin, PlanMarker, PluginLease, ReadSource, SchemaCache, SchemaKind, schema_key,
+};
 use anneal_tf_value::schema::{FunctionSchema, Schema};
 use anneal_tf_value::{Type, Value};
 use tokio::sync::OnceCell;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::install::{PluginOptions, Sources, explain};
 use super::lock;
@@ -41,6 +44,7 @@ pub(super) struct Plugin {
     started: Mutex<Vec<Arc<Session>>>,
     /// Keep the processes from being evicted until the plan ends.
     leases: Mutex<Vec<PluginLease>>,
+    markers: Mutex<Vec<PlanMarker>>,
 }
 
 impl Plugin {
@@ -62,6 +66,7 @@ impl Plugin {
             choosing: tokio::sync::Mutex::default(),
             started: Mutex::default(),
             leases: Mutex::default(),
+            markers: Mutex::default(),
         }
     }
 
@@ -75,7 +80,7 @@ impl Plugin {
                 return Ok(Arc::new(Schemas::new(cache)));
             }
             let session = self.first().await?;
-            let _operation = self.begin("starting");
+            let _operation = self.begin_start();
             let cache = SchemaCache::fetch(session.process.client(), host_dir, &key).await;
             let cache =
                 cache.map_err(|error| format!("provider {}: {error}", self.requirement.source))?;
@@ -122,9 +127,15 @@ impl Plugin {
         lock(&self.started).clone()
     }
 
+    /// Records that the plan has ended, so that nothing kills the programs that it has left running.
+    pub(super) fn remove_markers(&self) {
+        lock(&self.markers).clear();
+    }
+
     async fn package(&self) -> Result<Arc<ProviderPackage>, String> {
         let install = async || {
-            let _operation = self.begin("installing");
+            let source = &self.requirement.source;
+            let _operation = (self.activity).begin(format_args!("installing provider {source}"));
             let package = resolve(&self.sources.all, &self.requirement).await;
             package.map(Arc::new).map_err(|error| explain(&error))
         };
@@ -153,6 +164,11 @@ impl Plugin {
             }
         };
         lock(&self.leases).extend(lease);
+        // Without a writable host directory, the programs only outlive a crash of this process.
+        lock(&self.markers).extend(session.process.mark_planning(&self.options.host_dir));
+        if let Some(id) = session.process.id() {
+            self.activity.add_plugin(id.clone());
+        }
         lock(&self.started).push(Arc::clone(&session));
         Ok(session)
     }
@@ -162,7 +178,7 @@ impl Plugin {
         package: Arc<ProviderPackage>,
         origin: &Origin,
     ) -> Result<ChildPlugin, String> {
-        let _operation = self.begin("starting");
+        let _operation = self.begin_start();
         let (options, sandbox) = (self.options.clone(), origin.sandbox.clone());
         let name = self.requirement.source.to_string();
         // A plugin is killed when the thread that spawned it exits. Spawn from a separate task,
@@ -183,6 +199,8 @@ impl Plugin {
             )
             .await
         });
+        // A cancelled plan must not leave a plugin that never completes its handshake.
+        let process = AbortOnDropHandle::new(process);
         let process = process.await.map_err(|error| error.to_string())?;
         process.map_err(|error| error.to_string())
     }
@@ -195,7 +213,7 @@ impl Plugin {
             return Ok(());
         }
         let request = async || {
-            let _operation = self.begin("starting");
+            let _operation = self.begin_start();
             let Empty {} = session
                 .response(session.process.client().schemas_as().await)
                 .await?;
@@ -208,10 +226,9 @@ impl Plugin {
             .copied()
     }
 
-    fn begin(&self, verb: &str) -> Operation {
+    fn begin_start(&self) -> Operation {
         let source = &self.requirement.source;
-        self.activity
-            .begin(format_args!("{verb} provider {source}"))
+        (self.activity).begin_start(format_args!("starting provider {source}"))
     }
 }
 

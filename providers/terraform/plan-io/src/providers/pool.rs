@@ -199,7 +199,6 @@ impl Processes {
     /// Keeps the reusable processes of a finished plan, and stops the others. Blocks.
     pub(super) fn release(self: &Arc<Self>, sessions: Vec<Arc<Session>>, may_reuse: bool) {
         let runtime = self.runtime();
-        runtime.block_on(join_all(sessions.iter().map(|it| it.close_ephemerals())));
         let (reusable, mut surplus): (Vec<_>, Vec<_>) = sessions
             .into_iter()
             .partition(|it| may_reuse && it.process.is_running());

@@ -30,6 +30,7 @@ use super::output::{PluginOutput, UnreadLog};
 use super::sandboxed::{self, SOCKET_DIR_VARIABLE};
 use super::start_error::{StartError, StartProblem};
 use crate::connection::{call, collect, connect_to_user};
+use crate::plan_programs::TAG_VARIABLE;
 use crate::supervisor::START_SUBCOMMAND;
 use crate::wire::{Empty, StdioData};
 
@@ -124,7 +125,13 @@ pub(crate) fn socket_dir_descriptor() -> Option<std::os::fd::RawFd> {
 /// environment, so the plugin protocol's variables from [`command`] are set again.
 fn sandboxed_command(executable: &Path, directory: &Path) -> io::Result<Command> {
     let mut command = sandboxed::enter(executable, directory)?;
-    let names = [MAGIC_COOKIE.0, VERSIONS.0, SOCKET_DIR_VARIABLE].map(String::from);
+    let names = [
+        MAGIC_COOKIE.0,
+        VERSIONS.0,
+        SOCKET_DIR_VARIABLE,
+        TAG_VARIABLE,
+    ]
+    .map(String::from);
     for name in log_level_variables(executable).chain(names) {
         command.envs(std::env::var_os(&name).map(|value| (name, value)));
     }
@@ -303,7 +310,7 @@ impl PluginProcess {
         response.map_or_else(|status| status.source().is_none(), |_| true)
     }
 
-    pub(super) async fn kill(&self) {
+    pub(crate) async fn kill(&self) {
         self.child.kill().await;
     }
 
