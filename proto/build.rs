@@ -57,7 +57,9 @@ const NON_EXHAUSTIVE: &[&str] = &[
 ///
 /// Tonic's `generate_default_stubs` would also remove the traits' associated stream types.
 const ADDED_METHODS: &[(&str, &str)] = &[
+    ("Cluster", "cancel_plan"),
     ("Cluster", "configure"),
+    ("Cluster", "plans"),
     ("Cluster", "preview_forget_host"),
     ("Secrets", "set_many"),
     ("Stacks", "find_stored_files"),

@@ -13,12 +13,12 @@ use std::{
 use anneal_proto::v1::{self, cluster_client::ClusterClient};
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::{Status, transport::ClientTlsConfig};
+use tonic::{Code, Status, transport::ClientTlsConfig};
 
 use crate::{
     crash::{self, CrashGuard},
     endpoint::{self, Connection, EndpointError, Headers},
-    error::{AttemptError, Attempts, Error, classify_status},
+    error::{Attempt, AttemptError, Attempts, Error, classify_status},
     name::RequestId,
 };
 
@@ -36,6 +36,12 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 /// Maximum delay between two passes over all endpoints. Kept short, so that the client reconnects
 /// soon after an outage ends.
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
+
+/// How long a submission is resent to a cluster that is busy with other submissions. The plans of a
+/// whole repository can take minutes.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+/// Maximum delay before such a submission is resent, which repeats its upload.
+const BUSY_DELAY: Duration = Duration::from_secs(4);
 
 /// Maximum number of redirects to the leader that the client follows during a single pass over its
 /// endpoints.
@@ -139,7 +145,8 @@ impl Caller {
         effect: SideEffect<'_>,
         send: &SendRequest<'_>,
     ) -> Result<AnyResponse, Error> {
-        let mut deadline = Instant::now() + self.call_deadline;
+        let first_started = Instant::now();
+        let mut deadline = first_started + self.call_deadline;
         let mut attempts = Attempts::default();
         let mut maybe_applied = false;
         let mut round = 0;
@@ -177,13 +184,25 @@ impl Caller {
                         maybe_applied: attempt_maybe_applied,
                         leader,
                         is_timeout,
+                        is_busy,
                     }) => {
                         tracing::debug!(endpoint = %address, why = %reason, "endpoint failed, trying the next one");
                         maybe_applied |= attempt_maybe_applied;
                         if matches!(response_timeout, ResponseTimeout::Guarded(guard) if guard.has_tripped())
                         {
-                            let last = Attempts(vec![crash::last_attempt(&address, &reason)]);
-                            return Err(exhausted_error(effect, maybe_applied, last));
+                            let last = self.explain_loss(&address, &reason).await;
+                            return Err(exhausted_error(
+                                effect,
+                                maybe_applied,
+                                Attempts(vec![last]),
+                            ));
+                        }
+                        if is_busy
+                            && matches!(response_timeout, ResponseTimeout::Guarded(_))
+                            && first_started.elapsed() < BUSY_TIMEOUT
+                        {
+                            sleep(BUSY_DELAY.mul_f64(rand::random_range(0.5..=1.0))).await;
+                            deadline += started.elapsed();
                         }
                         if attempt_maybe_applied
                             && !matches!(response_timeout, ResponseTimeout::Bounded)
@@ -242,6 +261,21 @@ impl Caller {
             }
         };
         response.map_err(|status| classify_status(&status))
+    }
+
+    /// Describes the loss of a submission's connection, which a member also closes when the
+    /// caller's credentials are revoked or expire.
+    async fn explain_loss(&self, address: &str, reason: &str) -> Attempt {
+        if let Ok(channel) = self.channel(address)
+            && let Ok(Err(status)) = timeout(ATTEMPT_TIMEOUT, check_health(channel)).await
+            && status.code() == Code::Unauthenticated
+        {
+            return Attempt {
+                endpoint: address.to_owned(),
+                why: format!("the member closed the connection: {}", status.message()),
+            };
+        }
+        crash::last_attempt(address, reason)
     }
 
     /// Returns how long to wait for a single endpoint.
@@ -321,6 +355,7 @@ fn timed_out(time_limit: Duration, maybe_applied: bool) -> AttemptError {
         maybe_applied,
         leader: None,
         is_timeout: true,
+        is_busy: false,
     }
 }
 
@@ -330,6 +365,7 @@ fn invalid_endpoint(reason: String) -> AttemptError {
         maybe_applied: false,
         leader: None,
         is_timeout: false,
+        is_busy: false,
     }
 }
 

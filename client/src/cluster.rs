@@ -5,6 +5,7 @@ use anneal_proto::v1::{self, cluster_client::ClusterClient};
 use tonic::Streaming;
 
 use crate::{
+    call::{ResponseTimeout, SideEffect},
     client::{Client, MAX_RESPONSE_BYTES},
     endpoint::Connection,
     error::Error,
@@ -169,6 +170,41 @@ impl Client {
             async move { cluster_stub(channel).clear_alarm(request).await }
         });
         Ok(reply.await?.changed)
+    }
+
+    /// Lists the running and queued plans of `namespace`, or else of all namespaces in which the
+    /// caller is an operator.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the cluster is unavailable or the caller lacks permission.
+    pub async fn active_plans(&self, namespace: Option<&str>) -> Result<v1::PlansReply, Error> {
+        let request = &v1::PlansRequest {
+            namespace: namespace.unwrap_or_default().to_owned(),
+            all_namespaces: namespace.is_none(),
+        };
+        // The member waits for the other members, of which some may be unreachable.
+        let send = |channel| async move { cluster_stub(channel).plans(request.clone()).await };
+        let reply = (self.caller).call(ResponseTimeout::Unbounded, SideEffect::None, send);
+        Ok(reply.await?.into_inner())
+    }
+
+    /// Cancels one of the [`Self::active_plans`].
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::NotFound`] if the plan has ended, or is not in `namespace`.
+    pub async fn cancel_plan(&self, namespace: Option<&str>, id: &str) -> Result<(), Error> {
+        let request = &v1::CancelPlanRequest {
+            id: id.to_owned(),
+            namespace: namespace.unwrap_or_default().to_owned(),
+            all_namespaces: namespace.is_none(),
+            by: self.by.to_string(),
+        };
+        let send =
+            |channel| async move { cluster_stub(channel).cancel_plan(request.clone()).await };
+        let reply = (self.caller).call(ResponseTimeout::Unbounded, SideEffect::None, send);
+        reply.await.map(drop)
     }
 
     /// Lists audit log entries, newest first.

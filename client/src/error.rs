@@ -172,6 +172,8 @@ pub(crate) enum AttemptError {
         leader: Option<String>,
         /// Whether the attempt timed out without any response.
         is_timeout: bool,
+        /// Whether the member works, but has no room for the request until others have finished.
+        is_busy: bool,
     },
 }
 
@@ -227,6 +229,7 @@ fn retryable(status: &Status, detail: &v1::ErrorDetail) -> AttemptError {
         maybe_applied,
         leader: Some(detail.leader_address.clone()).filter(|address| !address.is_empty()),
         is_timeout: false,
+        is_busy: detail.reason == "busy",
     }
 }
 
@@ -287,6 +290,7 @@ mod tests {
             maybe_applied: false,
             leader: Some("b:2".into()),
             is_timeout: false,
+            is_busy: false,
         };
         assert_eq!(
             classify_status(&status(Code::Unavailable, detail)),

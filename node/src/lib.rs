@@ -59,7 +59,7 @@ pub mod network {
 
 /// Previews of submissions.
 pub mod preview {
-    pub use anneal_changes::submitter::preview;
+    pub use anneal_changes::{queue::progress, submitter::preview};
 }
 
 /// A member's replica of the state.

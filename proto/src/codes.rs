@@ -99,6 +99,8 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("nothing_to_import", "The resource's type has no external object."),
     ("page_token", "The page token is invalid."),
     ("physical_id_held", "Another resource instance already manages the object with that id."),
+    ("plan_cancelled", "An operator has cancelled the plan. Nothing was changed."),
+    ("plan_not_found", "No running or queued plan has that id."),
     ("plan_stale", "The stack has changed since the plan was made."),
     ("plan_unknown", "A provider failed while Anneal was checking that the approved plan is \
         still valid."),

@@ -1,4 +1,6 @@
-//! Table and JSON output for alarms and audit log entries.
+//! Table and JSON output for alarms, running plans and audit log entries.
+
+use std::time::Duration;
 
 use anneal_client::v1;
 use serde::Serialize;
@@ -28,20 +30,78 @@ pub fn describe_unreachable(status: &v1::ClusterStatus) -> Option<String> {
     }
 }
 
+/// Column headers of the table of running and queued plans.
+pub const PLAN_COLUMNS: &[&str] = &[
+    "id", "stack", "for", "state", "age", "member", "by", "doing",
+];
+
+/// Formats a running or queued plan as a table row.
+pub fn plan_row(plan: &v1::ActivePlan) -> Vec<String> {
+    let progress = plan.progress.clone().unwrap_or_default();
+    let doing = match (progress.running.first(), progress.running_count) {
+        (None, _) => "computing".to_owned(),
+        (Some(first), ..=1) => first.clone(),
+        (Some(first), count) => format!("{first}, and {} more", count - 1),
+    };
+    vec![
+        plan.id.clone(),
+        qualified(&plan.namespace, &plan.stack),
+        plan.purpose.clone(),
+        plan.state.clone(),
+        text::span(Duration::from_secs(plan.age_ms / 1000)),
+        plan.member.to_string(),
+        plan.by.clone(),
+        doing,
+    ]
+}
+
+fn qualified(namespace: &str, stack: &str) -> String {
+    match namespace {
+        "" | "default" => stack.to_owned(),
+        namespace => format!("{namespace}/{stack}"),
+    }
+}
+
+/// JSON representation of a running or queued plan.
+#[derive(Debug, Serialize)]
+pub struct ActivePlan {
+    id: String,
+    namespace: String,
+    stack: Option<String>,
+    purpose: String,
+    state: String,
+    age_ms: u64,
+    member: u64,
+    by: String,
+    waiting_for: Vec<String>,
+}
+
+impl From<v1::ActivePlan> for ActivePlan {
+    fn from(plan: v1::ActivePlan) -> Self {
+        Self {
+            id: plan.id,
+            namespace: plan.namespace,
+            stack: non_empty(&plan.stack),
+            purpose: plan.purpose,
+            state: plan.state,
+            age_ms: plan.age_ms,
+            member: plan.member,
+            by: plan.by,
+            waiting_for: plan.progress.unwrap_or_default().running,
+        }
+    }
+}
+
 /// Column headers of the audit log table.
 pub const AUDIT_COLUMNS: &[&str] = &["time", "author", "action", "stack", "details"];
 
 /// Formats an audit log entry as a table row.
 pub fn audit_row(entry: &v1::AuditEntry) -> Vec<String> {
-    let stack = match entry.namespace.as_str() {
-        "" | "default" => entry.stack.clone(),
-        namespace => format!("{namespace}/{}", entry.stack),
-    };
     vec![
         text::time(entry.time_ms),
         entry.by.clone(),
         entry.action.clone(),
-        stack,
+        qualified(&entry.namespace, &entry.stack),
         entry.about.clone(),
     ]
 }

@@ -81,6 +81,7 @@ pub(crate) fn to_status(error: SubmitError) -> Status {
         }
         SubmitError::Deleting(_) => status(Code::FailedPrecondition, "deleting", &message),
         SubmitError::RevisionGone(_) => status(Code::NotFound, "revision_gone", &message),
+        SubmitError::Cancelled(_) => status(Code::Aborted, "plan_cancelled", &message),
         SubmitError::TooBusy(_) => status(Code::Aborted, "too_busy", &message),
         SubmitError::Unavailable(details) => unavailable(details),
         SubmitError::Internal(_) => {

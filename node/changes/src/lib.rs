@@ -2,13 +2,14 @@
 //!
 //! [`submission`] receives a template and compares it with the stored stack, [`preview`] predicts
 //! the effects of that change, [`configuration`] converts the plan of a Terraform configuration into
-//! a change, and [`submitter`] runs them on the leader. This crate does not depend on engines,
-//! leases or gRPC services, and never modifies an external object.
+//! a change, and [`submitter`] runs them on the leader, as [`queue`] admits them. This crate does
+//! not depend on engines, leases or gRPC services, and never modifies an external object.
 
 pub mod configuration;
 mod isolation;
 mod kept;
 pub mod outputs;
 pub mod preview;
+pub mod queue;
 pub mod submission;
 pub mod submitter;

@@ -33,7 +33,7 @@ const PREFACE_BYTES: usize = 24;
 /// `IDLE_CHECK_INTERVAL`. A slower client is disconnected.
 const PREFACE_TIMEOUT_CHECKS: u32 = 2;
 /// A client is considered dead after this many idle checks without sending data. A live HTTP/2
-/// client acknowledges a ping every 5 s.
+/// client acknowledges a ping every 2 s.
 const IDLE_TIMEOUT_CHECKS: u32 = 4;
 
 /// A TCP connection whose reads and writes fail once its cancellation token is cancelled.

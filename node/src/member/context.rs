@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anneal_api::access::sessions::Sessions;
+use anneal_changes::queue::PlanQueue;
 use anneal_definition::Frontend;
 use anneal_provider_core::Registry;
 use anneal_runtime::host::Host;
@@ -33,6 +34,8 @@ pub struct Context {
     pub before: Arc<[String]>,
     /// Web UI sessions on this member.
     pub(crate) sessions: Sessions,
+    /// The plans that run or wait on this member.
+    pub(crate) plans: PlanQueue,
     /// Set to `true` when shutdown begins. No new action starts afterwards.
     pub draining: watch::Sender<bool>,
     /// Cancelled when the member shuts down.

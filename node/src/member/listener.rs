@@ -20,7 +20,9 @@ use super::{
 /// Interval between HTTP/2 pings on a silent connection. Without pings, a vanished client would
 /// hold its calls and their resources until the member stops. TCP keepalive uses the same interval
 /// and covers the time before HTTP/2 is established.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+///
+/// With `KEEPALIVE_TIMEOUT`, this leaves the plan of a vanished client 3 s to end within 15 s.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// Time to wait for a ping acknowledgement. Chosen to exceed scheduling delays on a heavily loaded
 /// machine.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);

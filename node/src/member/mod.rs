@@ -52,6 +52,7 @@ use std::{
 };
 
 use anneal_api::access::sessions::Sessions;
+use anneal_changes::queue::PlanQueue;
 use anneal_proto::log::v1::Identity;
 use anneal_provider::Registry;
 use anneal_seal::Seals;
@@ -95,6 +96,8 @@ use self::{control::ControlRuntime, listener::Listener, waiting::WaitingMember};
 const LEADERSHIP_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time allowed for open calls to finish after the listener stops accepting requests.
 const OPEN_CALLS_GRACE_PERIOD: Duration = Duration::from_secs(1);
+/// How long a shutdown waits for cancelled plans to stop their plugins.
+const PLANS_GRACE_PERIOD: Duration = Duration::from_secs(3);
 /// Time to wait for a stopped member in this process to close the same data directory.
 const REOPEN_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -333,6 +336,7 @@ impl Member {
             host: Host::detect(config.host_id.as_deref()),
             config: Arc::new(config),
             encryption,
+            plans: PlanQueue::new(replica.clone(), anneal_tf_service::plugin_memory),
             replica,
             providers: providers.into(),
             frontend: Arc::new(languages::Languages),
@@ -461,6 +465,8 @@ impl Member {
             ..
         } = self;
         drop(parts);
+        // The plans have just been cancelled, and their programs would outlive this process.
+        let _ = tokio::time::timeout(PLANS_GRACE_PERIOD, context.plans.wait_until_idle()).await;
         let replica = context.replica.clone();
         drop(context);
         // Stop the listener and the replica concurrently: the listener waits for streams from

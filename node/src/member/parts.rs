@@ -22,7 +22,7 @@ use anneal_runtime::{
     plugins, worker,
 };
 use anneal_store::files::FilesService;
-use anneal_tf_service::{Configurations, Settings};
+use anneal_tf_service::{Configurations, Settings, kill_abandoned_programs};
 use tonic::service::RoutesBuilder;
 
 use super::{
@@ -54,6 +54,7 @@ pub(super) async fn start(
     .with_peers(peers);
     let submitter = Submitter::new(context.replica.clone(), compiler)
         .with_memory(memory)
+        .with_queue(context.plans.clone())
         .with_data_dir(&context.config.data_dir)
         .with_incremental_plans(crate::configuration::incremental_plans()?)
         .with_configurations(Arc::new(configurations.with_late_inputs(late.inputs())));
@@ -72,6 +73,11 @@ pub(super) async fn start(
         let revoker = revocation::run(context.replica.clone(), identities);
         tokio::spawn(context.stop.clone().run_until_cancelled_owned(revoker));
     }
+    tokio::task::spawn_blocking(|| {
+        if let Err(error) = kill_abandoned_programs(&default_host_dir()) {
+            anneal_telemetry::warn!(%error, "cannot stop the programs of interrupted plans");
+        }
+    });
     directories::spawn_upkeep(files, &context.replica, &context.stop);
     Ok(vec![engine, workers, late, publisher::start(context, runs)])
 }

@@ -56,6 +56,7 @@ pub(crate) fn encode_metrics(context: &Context) -> Result<String, fmt::Error> {
     let mut registry = Registry::with_prefix(PREFIX);
     METRICS.register(&mut registry);
     register_state(context, &mut registry);
+    register_plans(context, &mut registry);
     let mut common = Registry::default();
     register_process(&mut common);
     let mut out = String::new();
@@ -253,6 +254,23 @@ fn register_state(context: &Context, registry: &mut Registry) {
             age.as_secs(),
         );
     }
+}
+
+fn register_plans(context: &Context, registry: &mut Registry) {
+    let plans = context.plans.statistics();
+    let counts = [("queued", plans.queued), ("running", plans.running)];
+    register_labelled(
+        registry,
+        ("plans", "state"),
+        "Number of plans on this member that are running or queued; see anneal cluster plans",
+        (counts.map(|(state, count)| (state, as_gauge(count as u64)))).into(),
+    );
+    register_seconds(
+        registry,
+        "plan_queue_age_seconds",
+        "Longest current wait of a plan for other plans on this member",
+        plans.longest_wait.as_secs_f64(),
+    );
 }
 
 fn register_disk(directory: &Path, registry: &mut Registry) {

@@ -1,5 +1,5 @@
 //! Periodic health checks that raise alarms: disk space, clock jumps, certificate expiry,
-//! unreachable members, disagreement between members, and actions that need approval.
+//! unreachable members, disagreement between members, queued plans, and actions that need approval.
 
 use std::{
     collections::BTreeMap,
@@ -8,6 +8,7 @@ use std::{
 };
 
 use anneal_api::access::oidc::unrestricted_roles;
+use anneal_changes::queue::Statistics;
 use anneal_memory::DiskSpace;
 use anneal_provider::{BootTime, default_host_dir};
 use anneal_runtime::lease::clock::BootTimeExt;
@@ -29,6 +30,8 @@ const CLOCK_JUMP_THRESHOLD: Duration = Duration::from_secs(5);
 const CERTIFICATE_EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 /// How long a member must be unreachable before an alarm is raised. Longer than a normal restart.
 const UNREACHABLE_THRESHOLD: Duration = Duration::from_secs(60);
+/// How long a plan must be queued before an alarm is raised. A burst of plans clears sooner.
+const LONG_QUEUE_THRESHOLD: Duration = Duration::from_secs(120);
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 
 const FULL_DATA_DISK: &str = "a leader whose disk is nearly full accepts only deletions, and a \
@@ -53,6 +56,8 @@ pub(crate) async fn run(context: Context, tls: Option<Tls>) {
         check_members(&context, &mut unreachable_since).await;
         compare_keys(&context).await;
         check_held_actions(&context);
+        let queued = describe_long_queue(context.plans.statistics());
+        context.replica.alarms().set("plans_queued", queued);
         check_sign_on_rules(&context, &mut unrestricted_roles);
     }
     event_counter.abort();
@@ -149,6 +154,18 @@ fn check_held_actions(context: &Context) {
     let is_leader = matches!(*replica.leadership().borrow(), LeadershipView::Leading(_));
     let text = is_leader.then(|| replica.read(describe_held)).flatten();
     replica.alarms().set(APPROVAL_REQUIRED, text);
+}
+
+fn describe_long_queue(plans: Statistics) -> Option<String> {
+    (plans.longest_wait >= LONG_QUEUE_THRESHOLD).then(|| {
+        format!(
+            "a plan has been queued for {} s ({} queued, {} running): run `anneal cluster plans` \
+             to see what the plans wait for, and cancel those that hang",
+            plans.longest_wait.as_secs(),
+            plans.queued,
+            plans.running
+        )
+    })
 }
 
 /// Warns about each role of a sign-on rule that can run commands in a namespace without a policy.
@@ -309,6 +326,18 @@ async fn count_events(context: Context) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn long_wait_raises_the_alarm_but_a_burst_does_not() {
+        let plans = |queued, longest_wait| Statistics {
+            running: 2,
+            queued,
+            longest_wait,
+        };
+        assert_eq!(describe_long_queue(plans(200, CHECK_INTERVAL)), None);
+        let text = describe_long_queue(plans(1, LONG_QUEUE_THRESHOLD)).unwrap();
+        assert!(text.contains("120 s (1 queued, 2 running)"), "{text}");
+    }
 
     #[test]
     fn clock_jump_is_reported_but_small_skew_is_not() {

@@ -112,6 +112,18 @@ pub(crate) fn mode() -> String {
     std::fs::read_to_string(file).unwrap_or_default()
 }
 
+/// In the mode `hang`, starts a program and waits for the mode to change. Neither `Stop` nor a
+/// dropped call ends the program, whose process id is appended to the file `programs` beside the mode.
+pub(crate) async fn hang_in_program() {
+    if mode() != "hang" {
+        return;
+    }
+    let file = std::env::var("REHEARSAL_MODE").unwrap_or_default();
+    let script = r#"echo $$ >> "${0%/*}/programs"; while grep -qs hang "$0"; do sleep 0.2; done"#;
+    let mut program = tokio::process::Command::new("sh");
+    let _ = program.args(["-c", script, &file]).status().await;
+}
+
 pub(crate) fn needs_schema_request() -> bool {
     std::env::var_os("REHEARSAL_NEEDS_SCHEMA").is_some()
 }

@@ -3,6 +3,7 @@
 #[cfg(feature = "server")]
 mod backup;
 mod pause;
+mod plans;
 mod remove;
 mod replace;
 mod revoke;
@@ -67,6 +68,8 @@ pub(crate) enum Cluster {
     Undrain(MemberArgs),
     /// List or clear alarms
     Alarms(Alarms),
+    /// List the running and queued plans, or cancel one
+    Plans(plans::Plans),
     /// Show the audit log of requests and their authors, including deletions
     Audit(Audit),
     /// Pause all creates, updates and deletes in every stack
@@ -193,6 +196,7 @@ impl Cluster {
             Self::Remove(remove) => remove.limit.timeout,
             Self::Replace(replace) => replace.limit.timeout,
             Self::Alarms(alarms) => alarms.limit.timeout,
+            Self::Plans(plans) => plans.limit.timeout,
             Self::Audit(audit) => audit.limit.timeout,
             Self::TransferLeader(transfer) => transfer.limit.timeout,
             Self::Upgrade(upgrade) => upgrade.limit.timeout,
@@ -213,7 +217,7 @@ impl Cluster {
         }
         let is_read = match &self {
             Self::Members(_) | Self::Status(_) | Self::Revoked(_) => true,
-            Self::Backup(_) | Self::Audit(_) => true,
+            Self::Backup(_) | Self::Audit(_) | Self::Plans(_) => true,
             Self::Alarms(alarms) => alarms.clear.is_none(),
             Self::Settings(settings) => settings.heat_drift.is_none(),
             _ => false,
@@ -252,6 +256,7 @@ impl Cluster {
             }
             Self::Replace(replace) => replace.run(ctx, client).await,
             Self::Alarms(args) => alarms(ctx, client, &args).await,
+            Self::Plans(plans) => plans.run(ctx, client).await,
             Self::Audit(params) => audit(ctx, client, &params).await,
             Self::TransferLeader(transfer) => transfer_leader(ctx, client, &transfer).await,
             Self::Revoke(revoke) => revoke.run(ctx, client).await,

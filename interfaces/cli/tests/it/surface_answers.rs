@@ -110,6 +110,8 @@ const COMMAND_LINES: &[&str] = &[
     "cluster undrain 3",
     "cluster alarms",
     "cluster alarms --clear clock_jumped",
+    "cluster plans",
+    "cluster plans --cancel 5d41402abc4b",
     "cluster audit",
     "cluster audit shop",
     "cluster pause",

@@ -77,7 +77,7 @@ fn all_expected_subcommands_exist() {
         (
             Some("cluster"),
             "members status settings promote demote remove transfer-leader revoke revoked upgrade backup inspect restore recover replace drain undrain \
-             alarms audit pause resume",
+             alarms plans audit pause resume",
         ),
         (Some("config"), "check example"),
         (Some("engine"), "list forget"),

@@ -130,6 +130,9 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("Audit", InNamespace(Viewer)),
             ("Pause", InAllNamespaces(Admin)),
             ("Resume", InAllNamespaces(Admin)),
+            // What a plan waits for names addresses, whose keys may be secrets.
+            ("Plans", InNamespace(Operator)),
+            ("CancelPlan", InNamespace(Operator)),
         ],
     ),
     (

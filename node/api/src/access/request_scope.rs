@@ -163,6 +163,24 @@ impl RequestScope for v1::AuditRequest {
     }
 }
 
+/// With `all_namespaces`, the handler lists plans only from namespaces that the caller operates.
+impl RequestScope for v1::PlansRequest {
+    fn namespace(&self) -> Option<&str> {
+        (!self.all_namespaces).then_some(&self.namespace)
+    }
+}
+
+/// With `all_namespaces`, the handler searches only the namespaces that the caller operates.
+impl RequestScope for v1::CancelPlanRequest {
+    fn namespace(&self) -> Option<&str> {
+        (!self.all_namespaces).then_some(&self.namespace)
+    }
+
+    fn author_mut(&mut self) -> Option<&mut String> {
+        Some(&mut self.by)
+    }
+}
+
 /// With `all_namespaces`, the handler lists stacks only from namespaces that the caller may read.
 impl RequestScope for v1::ListStacksRequest {
     fn namespace(&self) -> Option<&str> {

@@ -342,6 +342,20 @@ impl Cluster for Api {
         Ok(Response::new(super::backup::chunks(self)))
     }
 
+    async fn plans(
+        &self,
+        request: Request<v1::PlansRequest>,
+    ) -> Result<Response<v1::PlansReply>, Status> {
+        self.list_plans(request).await.map(Response::new)
+    }
+
+    async fn cancel_plan(
+        &self,
+        request: Request<v1::CancelPlanRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        self.cancel_active_plan(request).await.map(Response::new)
+    }
+
     async fn clear_alarm(
         &self,
         request: Request<v1::ClearAlarmRequest>,

@@ -19,6 +19,7 @@ use std::{
     time::Duration,
 };
 
+use anneal_changes::queue::{self, Purpose};
 use anneal_changes::submission::{
     ReceivedSubmission, SubmissionReceiver, SubmitError, Unavailable,
 };
@@ -120,8 +121,10 @@ impl Api {
             self.submitter.clone()
         };
         submitter.destruction_refusal = destruction_refusal;
-        let submit = self.submit_anywhere(&submitter, received);
-        let outcome = self.until_stopped(Box::pin(submit)).await;
+        let header = received.header.clone();
+        let submit = Box::pin(self.submit_anywhere(&submitter, received));
+        let submit = (submitter.plans).track(&header, Purpose::Apply, false, submit);
+        let outcome = self.until_stopped(submit).await;
         outcome.inspect(|outcome| self.open_gate(outcome.stack))
     }
 
@@ -188,11 +191,15 @@ impl Api {
         received: ReceivedSubmission,
     ) -> Result<Vec<v1::PreviewItem>, Status> {
         let submitter = self.planning_submitter().await?;
-        if let Some(items) = self.delegate_plan(&submitter, &received, false).await? {
-            return Ok(items);
-        }
-        let items = preview(&submitter, Arc::new(received)).await;
-        items.map_err(to_status)
+        let received = Arc::new(received);
+        let plan = Box::pin(queue::unless_cancelled(async {
+            if let Some(items) = self.delegate_plan(&submitter, &received, false).await? {
+                return Ok(items);
+            }
+            (preview(&submitter, Arc::clone(&received)).await).map_err(to_status)
+        }));
+        let plan = (submitter.plans).track(&received.header, Purpose::Preview, false, plan);
+        plan.await.map_err(to_status)?
     }
 
     /// Streams a submission to the leader. Dropping the future resets that stream, which cancels

@@ -313,7 +313,8 @@ impl Planner<'_> {
         let report = match (monitor, self.stack()) {
             (Some(monitor), Some(stack)) if targets.iter().any(is_readable) => {
                 let _operation = activity::begin("reading the objects on other hosts");
-                Handle::current().block_on(monitor.detect_drift(stack))
+                let report = activity::unless_cancelled(monitor.detect_drift(stack));
+                (Handle::current().block_on(report)).unwrap_or_else(|it| Err(it.into()))
             }
             _ => Err("no running engine can read the object".to_owned()),
         };

@@ -79,7 +79,8 @@ pub(super) async fn resolve_prepared(
     let ctx = read_only_context(replica, "", &ResolvedConfig::default(), READ_TIMEOUT, lease);
     let _operation = activity::begin("reading the credentials of a provider");
     let resolving = prepared.resolve((evaluator, registry), tokens, &ctx);
-    let resolved = tokio::time::timeout(READ_TIMEOUT, resolving).await;
+    let resolved = activity::unless_cancelled(tokio::time::timeout(READ_TIMEOUT, resolving)).await;
+    let resolved = resolved.map_err(|cancelled| Failure::refused(cancelled.to_string()))?;
     resolved.unwrap_or_else(|_| {
         Err(Failure::refused(format!(
             "the provider's credentials could not be read within {} s",
@@ -88,7 +89,8 @@ pub(super) async fn resolve_prepared(
     })
 }
 
-/// Runs `call` with a read-only context. Returns `None` if the call times out.
+/// Runs `call` with a read-only context. Returns `None` if the call times out, or if the plan is
+/// cancelled.
 pub(super) async fn call_with_timeout<T>(
     replica: &Replica,
     resource: &str,
@@ -98,7 +100,8 @@ pub(super) async fn call_with_timeout<T>(
     let (_lease, lease) = watch::channel(BootTime::NEVER);
     let ctx = read_only_context(replica, resource, configured, READ_TIMEOUT, lease);
     let _operation = Activity::current().begin_read(resource);
-    tokio::time::timeout(READ_TIMEOUT, call(ctx)).await.ok()
+    let call = tokio::time::timeout(READ_TIMEOUT, call(ctx));
+    activity::unless_cancelled(call).await.ok()?.ok()
 }
 
 /// Returns the context for a read-only call. The call changes no object, so the context has no real

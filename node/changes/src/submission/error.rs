@@ -208,6 +208,9 @@ pub enum SubmitError {
     /// Every attempt conflicted with a concurrent change to the stack.
     #[error("gave up after {0} attempts because the stack was modified concurrently; try again")]
     TooBusy(u32),
+    /// The named operator has cancelled the plan, before anything was committed.
+    #[error("the plan was cancelled by {0}; nothing was changed")]
+    Cancelled(String),
     /// The cluster cannot handle the request at the moment.
     #[error("{}", .0.message)]
     Unavailable(Unavailable),

@@ -23,6 +23,7 @@ use tokio::{
 
 use crate::submission::error::{ByteSize, SubmitError, Unavailable};
 use anneal_memory::{Memory, MemoryMonitor};
+use anneal_provider_core::activity::{self, Activity, Cancelled};
 
 /// How long a submission waits for memory before the client is asked to retry. Most submissions
 /// finish within a second.
@@ -327,6 +328,15 @@ impl Claim {
         }
     }
 
+    /// Returns the memory that the submission has reserved for its compilation, or is going to.
+    pub(crate) fn working_bytes(&self) -> u64 {
+        let Some(state) = &self.0 else { return 0 };
+        match state.reservation() {
+            reservation if reservation.is_working => reservation.expected,
+            reservation => reservation.used.saturating_mul(WORKING_FACTOR),
+        }
+    }
+
     /// Accounts for an upload that has delivered `received` of its `announced` bytes.
     ///
     /// Never waits for other submissions. Pausing an upload would block every call that shares its
@@ -522,6 +532,7 @@ impl ClaimState {
             if self.grant_or_give_up(wanted, started)? {
                 return Ok(());
             }
+            let _operation = activity::begin("waiting for other plans to free memory");
             // The notification alone is not enough, because the system reports released memory as
             // free only after a delay.
             tokio::select! {
@@ -535,6 +546,9 @@ impl ClaimState {
     fn grow_blocking(&self, wanted: Reservation) -> Result<(), SubmitError> {
         let started = Instant::now();
         while !self.grant_or_give_up(wanted, started)? {
+            if Activity::current().is_cancelled() {
+                return Err(busy(Cancelled.into()));
+            }
             std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())

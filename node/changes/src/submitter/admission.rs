@@ -9,10 +9,7 @@ use anneal_statemachine::{
     id::StackId,
 };
 
-use super::{
-    ChangeContext, Submitter,
-    lanes::{Lane, Turn},
-};
+use super::{ChangeContext, Submitter, proposal_locks::ProposalLock};
 
 impl Submitter {
     /// Refuses all changes except deletions while the disk of `directory` is nearly full.
@@ -47,14 +44,13 @@ impl Submitter {
 
     /// Checks a change against the namespace's policy.
     ///
-    /// Hold the returned `Turn` until the change is committed. The `Turn` is a lock that keeps
-    /// concurrent changes from together exceeding a limit. See [`Admission::check`] for the
-    /// returned `StackVersion`.
+    /// Hold the returned lock until the change is committed. The lock keeps concurrent changes from
+    /// together exceeding a limit. See [`Admission::check`] for the returned `StackVersion`.
     pub(super) async fn admit(
         &self,
         context: &ChangeContext,
         difference: Difference,
-    ) -> Result<(Difference, Option<StackVersion>, Option<Turn>), SubmitError> {
+    ) -> Result<(Difference, Option<StackVersion>, Option<ProposalLock>), SubmitError> {
         // Skip the policy check for an automatic change that touches no resource. Such a change
         // only records that a scaling signal was rejected.
         let is_bookkeeping =
@@ -78,8 +74,7 @@ impl Submitter {
         };
         let mut turn = None;
         if admission.policy.limits_size() {
-            let lane = Lane::Proposals(context.namespace.clone());
-            turn = Some(self.lanes.turn(lane).await.map_err(internal_error)?);
+            turn = Some(self.proposal_locks.lock(&context.namespace).await);
             // Wait until this replica has applied all committed changes, so that the namespace's
             // totals are current. The state machine does not check the limits again.
             self.linearize().await?;

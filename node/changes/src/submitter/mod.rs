@@ -10,9 +10,9 @@ mod delegation;
 mod deletion;
 mod expansion;
 mod inquiry;
-mod lanes;
 mod prepare;
 mod previews;
+mod proposal_locks;
 mod propose;
 mod rollback;
 mod suspend;
@@ -39,7 +39,10 @@ use anneal_statemachine::{
 use anneal_store::replica::{Committed, Replica};
 use tokio::time::timeout;
 
-use self::{consent::unplanned_consent, inquiry::INQUIRY_BASE, lanes::Lanes, propose::ChangeKind};
+use self::{
+    consent::unplanned_consent, inquiry::INQUIRY_BASE, proposal_locks::ProposalLocks,
+    propose::ChangeKind,
+};
 pub use self::{
     previews::{find_leftovers, preview},
     rollback::RollbackTarget,
@@ -48,6 +51,7 @@ use crate::{
     configuration::{ConfigurationPlanner, IncrementalPlans},
     kept::KeptPreviews,
     preview::DriftMonitor,
+    queue::{self, PlanQueue},
 };
 
 /// Maximum number of attempts for a change that keeps conflicting with concurrent changes.
@@ -113,7 +117,9 @@ pub struct Submitter {
     /// Measures the namespaces that have a storage quota.
     pub storage: Arc<StorageMeter>,
     data_dir: Option<Arc<std::path::Path>>,
-    lanes: Arc<Lanes>,
+    /// The plans that run or wait on this member.
+    pub plans: PlanQueue,
+    proposal_locks: Arc<ProposalLocks>,
     monitor: Option<Arc<dyn DriftMonitor>>,
     configurations: Option<Arc<dyn ConfigurationPlanner>>,
     incremental: IncrementalPlans,
@@ -126,12 +132,13 @@ impl Submitter {
     /// Creates the submitter of a member.
     pub fn new(replica: Replica, compiler: Compiler) -> Self {
         Self {
+            plans: PlanQueue::new(replica.clone(), || u64::MAX),
             replica,
             compilers: CompilerCache::new(compiler),
             memory: Pool::of(MemoryMonitor::local(None)),
             storage: Arc::default(),
             data_dir: None,
-            lanes: Arc::new(Lanes::new()),
+            proposal_locks: Arc::default(),
             monitor: None,
             configurations: None,
             incremental: IncrementalPlans::default(),
@@ -144,6 +151,12 @@ impl Submitter {
     #[must_use]
     pub fn with_memory(self, memory: Pool) -> Self {
         Self { memory, ..self }
+    }
+
+    /// Replaces the default queue, which has no budget for the memory of plugins.
+    #[must_use]
+    pub fn with_queue(self, plans: PlanQueue) -> Self {
+        Self { plans, ..self }
     }
 
     /// Lets plans reuse the results of the leader's background drift checks. Without a `monitor`,
@@ -377,8 +390,7 @@ impl Submitter {
         Ok(warnings)
     }
 
-    /// Runs the custom constraint checks, and returns warnings for inconclusive ones. Holds no
-    /// compilation slot while waiting for providers.
+    /// Runs the custom constraint checks, and returns warnings for inconclusive ones.
     ///
     /// # Errors
     /// Returns [`SubmitError::Invalid`] if a value violates a constraint.
@@ -388,7 +400,7 @@ impl Submitter {
         received: &Arc<ReceivedSubmission>,
     ) -> Result<Vec<v1::Problem>, SubmitError> {
         let checking = activity::begin("checking custom constraints");
-        let results = checks.run().await;
+        let results = queue::unless_cancelled(checks.run()).await?;
         drop(checking);
         if results.is_empty() {
             return Ok(Vec::new());
@@ -560,7 +572,8 @@ impl Submitter {
                 }
             }
         };
-        timeout(PENDING_CHANGE_TIMEOUT, drained).await.map_err(|_| {
+        let drained = queue::unless_cancelled(timeout(PENDING_CHANGE_TIMEOUT, drained));
+        drained.await?.map_err(|_| {
             SubmitError::Unavailable(Unavailable {
                 reason: "in_motion",
                 message: format!("an earlier change to stack {name} is still being applied"),

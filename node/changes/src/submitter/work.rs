@@ -1,14 +1,18 @@
-//! Runs compilations and other long jobs on blocking threads. Each job waits for a free slot, runs
-//! within a budget, and is cancelled if its caller stops waiting. The provider calls of a job run in
-//! the sandbox of the job's namespace.
+//! Runs compilations and other long jobs on blocking threads. Each job waits for its turn in the
+//! [queue](crate::queue), runs within a budget, and is cancelled if its caller stops waiting. The
+//! provider calls of a job run in the sandbox of the job's namespace.
 
-use crate::submission::{Claim, Compiler, ReceivedSubmission, SubmitError, within_budget};
+use std::sync::Arc;
+
 use anneal_definition::Budget;
+use anneal_proto::v1;
 use anneal_provider_core::activity::Activity;
 use anneal_resource::sandbox;
 use anneal_store::replica::Replica;
 
-use super::{Submitter, lanes::Lane};
+use super::Submitter;
+use crate::queue::{Job, Lane, Purpose};
+use crate::submission::{Compiler, ReceivedSubmission, SubmitError, within_budget};
 
 impl Submitter {
     /// Runs a blocking job that the cluster started by itself, such as compiling an automatic
@@ -17,10 +21,11 @@ impl Submitter {
     pub(crate) async fn run_job<T: Send + 'static>(
         &self,
         namespace: &str,
-        job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
+        work: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
-        self.run(Lane::Cluster, (namespace, None), self.memory.claim(), job)
-            .await
+        let mut job = self.job_without_submission(namespace);
+        job.lane.namespace.clear();
+        self.run(job, (namespace, None), work).await
     }
 
     /// Runs a blocking job for a user's request. The job waits in the queue of `namespace` and does
@@ -28,12 +33,11 @@ impl Submitter {
     pub async fn run_job_in_namespace<T: Send + 'static>(
         &self,
         namespace: &str,
-        job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
+        work: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
-        let claim = self.memory.claim();
-        claim.set_namespace(namespace);
-        let lane = Lane::Namespace(namespace.to_owned());
-        self.run(lane, (namespace, None), claim, job).await
+        let job = self.job_without_submission(namespace);
+        job.claim.set_namespace(namespace);
+        self.run(job, (namespace, None), work).await
     }
 
     /// Runs a blocking job for a submission, in the queue of its namespace. All jobs of the
@@ -41,47 +45,66 @@ impl Submitter {
     pub(crate) async fn run_submission_job<T: Send + 'static>(
         &self,
         received: &ReceivedSubmission,
-        job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
+        work: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
-        let namespace = &received.header.namespace;
-        let lane = Lane::Namespace(namespace.clone());
-        self.run(
-            lane,
-            (namespace, Some(received.header.name.clone())),
-            received.memory.clone(),
-            job,
-        )
-        .await
+        let header = &received.header;
+        let plan = self.plans.plan(header, Purpose::Preview);
+        let job = Job {
+            lane: Lane {
+                namespace: header.namespace.clone(),
+                purpose: plan.purpose,
+            },
+            plan,
+            claim: received.memory.clone(),
+            has_plugins: header.configuration.is_some(),
+        };
+        let stack = Some(header.name.clone());
+        self.run(job, (&header.namespace, stack), work).await
+    }
+
+    fn job_without_submission(&self, namespace: &str) -> Job {
+        let header = v1::SubmitHeader {
+            namespace: namespace.to_owned(),
+            ..v1::SubmitHeader::default()
+        };
+        Job {
+            plan: self.plans.plan(&header, Purpose::Apply),
+            lane: Lane {
+                namespace: header.namespace,
+                purpose: Purpose::Apply,
+            },
+            claim: self.memory.claim(),
+            has_plugins: false,
+        }
     }
 
     async fn run<T: Send + 'static>(
         &self,
-        lane: Lane,
+        job: Job,
         (namespace, stack): (&str, Option<String>),
-        claim: Claim,
-        job: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
+        work: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
-        let activity = Activity::current();
-        let waiting = activity.begin("waiting for other plans to finish");
-        let turn = self.lanes.turn(lane.clone()).await;
-        let turn = turn.map_err(|_| SubmitError::Internal("this member is stopping".to_owned()))?;
-        claim.reserve().await?;
-        drop(waiting);
-        let (compiler, replica) = (self.compiler(namespace), self.replica.clone());
-        let compiler = match &lane {
-            Lane::Namespace(namespace) => compiler.under_policy(&replica, namespace),
-            Lane::Cluster | Lane::Proposals(_) => compiler,
-        };
+        let plan = Arc::clone(&job.plan);
+        let claim = job.claim.clone();
+        let is_for_user = !job.lane.namespace.is_empty();
+        let turn = plan.unless_cancelled(self.plans.turn(job)).await?;
+        plan.unless_cancelled(claim.reserve()).await??;
+        let replica = self.replica.clone();
+        let mut compiler = self.compiler(namespace);
+        if is_for_user {
+            compiler = compiler.under_policy(&replica, namespace);
+        }
         let compiler = compiler.with_claim(&claim, stack.as_deref());
         let sandbox = replica.read(|state| sandbox::of_namespace(state, namespace));
         let budget = claim.budget(&compiler.limits);
-        let mut cancel = CancelOnDrop(Some(budget.clone()));
+        let activity = plan.activity.clone();
+        let mut cancel = CancelOnDrop(Some((budget.clone(), activity.clone())));
         let task = tokio::task::spawn_blocking(move || {
-            // Move the queue permit into the blocking task, along with the memory reservation. Both
-            // are then held until the job really ends, even if the caller has cancelled the job.
+            // Move the turn into the blocking task, along with the memory reservation. Both are
+            // then held until the job really ends, even if the caller has cancelled the job.
             let _turn = turn;
-            let job = || activity.sync_scope(|| job(&compiler, &replica));
-            let result = within_budget(&budget, || sandbox.sync_scope(job));
+            let work = || activity.sync_scope(|| work(&compiler, &replica));
+            let result = within_budget(&budget, || sandbox.sync_scope(work));
             compiler.check_requested_plugins()?;
             // The jobs of a submission share the budget that the first of them created.
             for limits in [budget.limits(), &compiler.limits] {
@@ -91,7 +114,7 @@ impl Submitter {
             // whether to retry. The error in `result` only says where compilation stopped.
             claim.check().and(result)
         });
-        let task = task.await;
+        let task = plan.unless_cancelled(task).await?;
         cancel.0 = None;
         task.map_err(|error| {
             SubmitError::Internal(format!(
@@ -101,14 +124,15 @@ impl Submitter {
     }
 }
 
-/// Cancels a job when the future awaiting it is dropped. This happens when the client disconnects
-/// or this member loses leadership.
-struct CancelOnDrop(Option<Budget>);
+/// Stops a job's evaluation and its waits when nobody awaits the job any more. This happens when
+/// the client disconnects, an operator cancels the plan, or this member loses leadership.
+struct CancelOnDrop(Option<(Budget, Activity)>);
 
 impl Drop for CancelOnDrop {
     fn drop(&mut self) {
-        if let Some(budget) = &self.0 {
+        if let Some((budget, activity)) = &self.0 {
             budget.cancel();
+            activity.cancel();
         }
     }
 }

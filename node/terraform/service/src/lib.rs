@@ -53,6 +53,7 @@ use anneal_changes::submission::SubmitError;
 use anneal_proto::v1;
 use anneal_provider_core::PluginPeers;
 use anneal_terraform::FileAccess;
+pub use anneal_terraform::{kill_abandoned_programs, plugin_memory};
 use anneal_tf_plan_io::providers::PluginPool;
 
 use crate::directory::WorkingDirectory;

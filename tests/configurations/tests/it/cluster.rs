@@ -7,6 +7,7 @@ mod directories;
 mod plugins;
 mod progress;
 mod publishing;
+mod queue;
 mod shutdown;
 mod stored_source;
 

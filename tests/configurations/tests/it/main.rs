@@ -29,6 +29,7 @@ mod plugins;
 mod progress;
 mod providers;
 mod provisioners;
+mod queue;
 mod remote_state;
 mod retention;
 mod reuse;

@@ -36,7 +36,7 @@ const DENIED: &[(&str, &str)] = &[
     (
         "anneal.v1.Cluster",
         "Promote Demote Remove TransferLeader ForgetHost Upgrade Backup ClearAlarm Drain Undrain \
-         Pause Resume PreviewForgetHost Configure",
+         Pause Resume PreviewForgetHost Configure Plans CancelPlan",
     ),
     (
         "anneal.v1.Access",

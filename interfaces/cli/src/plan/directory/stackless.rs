@@ -1,28 +1,39 @@
 //! Plans a directory that has no local state yet.
 
-use anneal_client::v1::{PlanProgress, plan_document::Kind};
+use std::time::Duration;
+
+use anneal_client::v1::plan_document::Kind;
 use anneal_client::{ConfigurationPlan, ConfigurationRequest};
+use anneal_node::preview::progress;
 use anneal_node::submit::SubmitError;
 use anneal_provider_core::activity::Activity;
 
 use super::diagnostics;
 use crate::context::CliContext;
-use crate::exit::{Failure, Outcome};
+use crate::exit::{Failure, GAVE_UP, Outcome};
+use crate::interrupt::Interrupts;
 use crate::plan_status;
+
+/// How long an interrupted plan may take to stop its plugins.
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Computes the plan for a stack that does not exist yet. Planning runs in this process, so no
 /// member is needed and no local state is written.
 pub(crate) fn plan(ctx: &CliContext, request: &ConfigurationRequest) -> Outcome<ConfigurationPlan> {
     let limits = ctx.template_limits();
     let state = request.terraform_state.as_ref().map(|it| &it.data[..]);
+    let activity = Activity::recording();
+    cancel_on_signal(activity.clone())?;
     let planned = tokio::task::block_in_place(|| {
-        let activity = Activity::recording();
         let shown = activity.clone();
-        let _line = plan_status::show(move || progress(&shown));
+        let _line = plan_status::show(move || progress(shown.snapshot()));
         activity.sync_scope(|| {
             anneal_node::configuration::preview_without_stack(&request.header, state, &limits)
         })
     });
+    if activity.is_cancelled() {
+        return Err(Failure::GaveUp("interrupted while planning".into()));
+    }
     let planned = planned.map_err(|error| match error {
         SubmitError::Invalid(it) => diagnostics::errors(&it.problems, it.total - it.problems.len()),
         other => Failure::new(other.to_string()),
@@ -37,11 +48,15 @@ pub(crate) fn plan(ctx: &CliContext, request: &ConfigurationRequest) -> Outcome<
     Ok(plan)
 }
 
-fn progress(activity: &Activity) -> PlanProgress {
-    let snapshot = activity.snapshot();
-    PlanProgress {
-        running: snapshot.running,
-        running_count: snapshot.running_count,
-        finished: snapshot.finished_reads,
-    }
+/// Stops the plan's plugins and programs on a signal, which would otherwise only kill this process.
+fn cancel_on_signal(activity: Activity) -> Outcome {
+    let mut interrupts = Interrupts::listen()?;
+    // The task also ends a command that is computing or printing, and so ignores the cancellation.
+    tokio::spawn(async move {
+        interrupts.next().await;
+        activity.cancel();
+        let _ = tokio::time::timeout(STOP_TIMEOUT, interrupts.next()).await;
+        signal_hook::low_level::exit(GAVE_UP.into());
+    });
+    Ok(())
 }

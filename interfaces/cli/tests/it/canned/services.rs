@@ -748,6 +748,46 @@ impl Cluster for Canned {
         Ok(Response::new(request.into_inner()))
     }
 
+    async fn plans(&self, _request: Request<v1::PlansRequest>) -> RpcResult<v1::PlansReply> {
+        let plan = |id: &str, stack: &str, state: &str, age_ms, doing: &str| v1::ActivePlan {
+            id: id.into(),
+            namespace: "web".into(),
+            stack: stack.into(),
+            purpose: "preview".into(),
+            state: state.into(),
+            by: "ci".into(),
+            member: 2,
+            age_ms,
+            progress: Some(v1::PlanProgress {
+                running: vec![doing.into()],
+                running_count: 1,
+                finished: 0,
+            }),
+            is_delegated: true,
+        };
+        let queued = "waiting for other plans to free memory";
+        Ok(Response::new(v1::PlansReply {
+            plans: vec![
+                plan(
+                    "5d41402abc4b",
+                    "network",
+                    "running",
+                    754_000,
+                    "reading data.http.ip",
+                ),
+                plan("7d793037a076", "shop", "queued", 12_000, queued),
+            ],
+            unreachable: vec![3],
+        }))
+    }
+
+    async fn cancel_plan(
+        &self,
+        _request: Request<v1::CancelPlanRequest>,
+    ) -> RpcResult<v1::ChangeReply> {
+        Ok(Response::new(v1::ChangeReply::default()))
+    }
+
     async fn preview_forget_host(
         &self,
         _request: Request<v1::ForgetHostRequest>,

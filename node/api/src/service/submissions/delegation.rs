@@ -9,13 +9,14 @@ use std::time::{Duration, Instant};
 use anneal_changes::submission::{ReceivedSubmission, StackReader as _};
 use anneal_changes::{
     configuration::{PlanningHost, Tie, publication::PublicationRecord},
+    queue::{self, Purpose},
     submitter::{SubmitOutcome, Submitter, preview},
 };
 use anneal_proto::{
     progress::first_result,
     v1::{self, stacks_client::StacksClient, submit_chunk::Chunk, text_part::Kind},
 };
-use anneal_provider_core::activity::{self, Activity};
+use anneal_provider_core::activity;
 use anneal_runtime::observe::observed_ms;
 use anneal_store::replica::Replica;
 use bytes::Bytes;
@@ -104,10 +105,15 @@ impl Api {
     ) -> Result<Vec<v1::PreviewItem>, Status> {
         let submitter = self.submitter_with_observation(Some(delegation));
         let submitter = submitter.await?;
+        let received = Arc::new(received);
+        let plans = &submitter.plans;
+        let header = &received.header;
         let items = if delegation.is_apply {
-            submitter.verify_delegated(Arc::new(received)).await
+            let plan = Box::pin(submitter.verify_delegated(Arc::clone(&received)));
+            plans.track(header, Purpose::Apply, true, plan).await
         } else {
-            preview(&submitter, Arc::new(received)).await
+            let plan = Box::pin(preview(&submitter, Arc::clone(&received)));
+            plans.track(header, Purpose::Preview, true, plan).await
         };
         items.map_err(to_status)
     }
@@ -119,7 +125,8 @@ impl Api {
         submitter: &Submitter,
         received: ReceivedSubmission,
     ) -> Result<SubmitOutcome, Status> {
-        match self.delegate_plan(submitter, &received, true).await {
+        let delegated = queue::unless_cancelled(self.delegate_plan(submitter, &received, true));
+        match delegated.await.map_err(to_status).flatten() {
             Ok(None) => submitter.submit(received).await.map_err(to_status),
             Ok(Some(items)) => {
                 let outcome = submitter.commit_delegated(&received, items).await;
@@ -279,7 +286,7 @@ fn chunks(received: &ReceivedSubmission) -> ForwardedChunks {
         documents.push((Kind::TerraformState, "state", state.clone()));
     }
     let mut chunks = vec![Chunk::Header(v1::SubmitHeader {
-        reports_progress: Activity::current().is_recording(),
+        reports_progress: true,
         ..received.header.clone()
     })];
     let mut bytes = 0;

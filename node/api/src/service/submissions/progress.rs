@@ -6,7 +6,7 @@
 
 use std::{future::ready, time::Duration};
 
-use anneal_changes::submission::SubmitError;
+use anneal_changes::{queue, submission::SubmitError};
 use anneal_proto::{progress::REPORT_INTERVAL, v1};
 use anneal_provider_core::activity::{Activity, Snapshot};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -66,7 +66,7 @@ impl Api {
                 Err(error) => return error,
             };
             loop {
-                let mut progress = to_proto(activity.snapshot());
+                let mut progress = queue::progress(activity.snapshot());
                 if let Some(redactor) = &redactor {
                     redactor.plan_progress(&mut progress);
                 }
@@ -79,14 +79,6 @@ impl Api {
             result = activity.scope(plan) => result,
             error = report => Err(error),
         }
-    }
-}
-
-fn to_proto(snapshot: Snapshot) -> v1::PlanProgress {
-    v1::PlanProgress {
-        running: snapshot.running,
-        running_count: snapshot.running_count,
-        finished: snapshot.finished_reads,
     }
 }
 

@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 
 use anneal_definition::{self as template, CompiledResource, Frontend, KnownValue, Limits, Lookup};
+use anneal_provider_core::activity;
 use anneal_provider_core::{
     PropertyPath, Registry, TypeSchema, Values, When, groups::NESTED, is_hosted,
 };
@@ -183,16 +184,15 @@ impl<'a> DefinitionBuilder<'a> {
             .map(|pointer| property_path(&evaluated.properties, pointer))
             .collect();
         let diagnostics = if self.is_validated {
-            Vec::new()
+            Ok(Vec::new())
         } else {
-            Handle::current().block_on(provider.validate(
-                type_name,
-                &evaluated.properties,
-                &unknown,
-            ))
+            let _operation = activity::begin(format_args!("validating a {type_name}"));
+            let validation = provider.validate(type_name, &evaluated.properties, &unknown);
+            Handle::current().block_on(activity::unless_cancelled(validation))
         };
-        let accepted = diagnostics.is_empty();
-        for diagnostic in diagnostics {
+        // The result of a cancelled compilation is discarded, but must not enter the cache either.
+        let accepted = diagnostics.as_ref().is_ok_and(Vec::is_empty);
+        for diagnostic in diagnostics.unwrap_or_default() {
             let mut path = PropertyPath::property("properties");
             path.0.extend(diagnostic.path.0);
             // Providers may quote the rejected value, so mask secrets.

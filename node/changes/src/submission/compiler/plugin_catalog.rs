@@ -14,6 +14,7 @@ use std::{
 use anneal_definition::{
     self as template, Catalog, MapCatalog, ParameterValues, source_stack::SourceStack,
 };
+use anneal_provider_core::activity;
 use anneal_provider_core::{Hosts, Provider, Registry, is_hosted};
 use anneal_statemachine::{command::SetResource, level::Feature};
 use serde_json::Value;
@@ -28,15 +29,15 @@ const SELECT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// under load.
 pub const SCHEMA_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Blocks on a plugin call with a timeout, because a stuck call would occupy one of the few
-/// compilation slots.
+/// Blocks on a plugin call until it ends, `limit` has passed or the plan is cancelled.
 pub fn block_with_timeout<T>(
     limit: Duration,
     source: &str,
     response: impl Future<Output = Result<T, String>>,
 ) -> Result<T, String> {
     let response = async { tokio::time::timeout(limit, response).await };
-    let response = Handle::current().block_on(response);
+    let _operation = activity::begin(format_args!("waiting for provider {source}"));
+    let response = Handle::current().block_on(activity::unless_cancelled(response))?;
     let timed_out = |_| format!("{source} did not respond within {} s", limit.as_secs());
     response.map_err(timed_out)?
 }

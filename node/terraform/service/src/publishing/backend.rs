@@ -9,7 +9,9 @@ use anneal_changes::configuration::publication::{Destination, PublicationRecord,
 use anneal_changes::configuration::{ConfigurationRequest, Purpose};
 use anneal_proto::stored::v1::Publication;
 use anneal_provider_core::activity;
-use anneal_tf_backend::{Backend, Connection, Environment, Error, LockHolder, State, block_on};
+use anneal_tf_backend::{
+    Backend, Connection, Environment, Error, LockHolder, State, block_on, unless_cancelled,
+};
 use anneal_tf_plan::ResourceChange;
 use anneal_tf_syntax::Diagnostic;
 
@@ -110,7 +112,8 @@ impl<'a> Check<'a> {
         let _operation = activity::begin("reading the state in the backend");
         let environment = Environment::of(self.request.sandbox);
         let read = || {
-            block_on(async { self.read_once(&backend.connect(&environment).await?).await })
+            let connection = unless_cancelled(backend.connect(&environment));
+            block_on(async { self.read_once(&connection.await?).await })
                 .map_err(|error| self.unreadable(&error.to_string()))
         };
         let mut found = read()?;
@@ -145,10 +148,11 @@ impl<'a> Check<'a> {
         let before = self.progress();
         // Ask for the lock first, or a run could write and unlock between the two requests.
         let holder = match self.request.purpose {
-            Purpose::Apply { .. } => connection.lock_holder().await?,
+            Purpose::Apply { .. } if connection.probes_lock() => connection.lock_holder().await?,
+            Purpose::Apply { .. } => unless_cancelled(connection.lock_holder()).await?,
             Purpose::Preview => None,
         };
-        let state = connection.read_object().await?;
+        let state = unless_cancelled(connection.read_object()).await?;
         let records = [before, self.progress()];
         let content = state.as_ref().map_or(&[][..], |state| &state.bytes);
         let is_own = |id: &str| records.iter().any(|record| is_own_lock(record, id));

@@ -18,7 +18,7 @@ use anneal_definition::source_stack::{
     FROZEN_STATES, IMPORTED_STATE, OutputValue, SourceOutput, SourceStack, hidden,
 };
 use anneal_terraform::state_file::StateFile;
-use anneal_tf_backend::{Backend as RemoteBackend, Environment, State, block_on};
+use anneal_tf_backend::{Backend as RemoteBackend, Environment, State, block_on, unless_cancelled};
 use anneal_tf_compile::stored_json;
 use anneal_tf_modules::backend::Backend;
 use anneal_tf_value::json;
@@ -54,7 +54,7 @@ pub(super) fn read(
         workspace: backend.workspace.to_owned(),
     };
     let environment = Environment::of(request.sandbox).in_directory(directory);
-    let state = block_on(backend.read(&environment));
+    let state = block_on(unless_cancelled(backend.read(&environment)));
     let state = state.map_err(|error| format!("Reading the backend failed: {error}."))?;
     let state = state.ok_or("The backend has no state either: apply its configuration first.")?;
     reject_frozen(request, &state)?;
