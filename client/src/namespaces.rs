@@ -50,6 +50,29 @@ impl Client {
         .await
     }
 
+    /// Stops the cluster from planning the stacks of the namespace `reader` with the outputs of
+    /// `namespace`, until somebody with a role in `namespace` applies those stacks again.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Refused`] if the caller does not administer `namespace`.
+    pub async fn end_reads(
+        &self,
+        request_id: &RequestId,
+        namespace: &str,
+        reader: &str,
+    ) -> Result<v1::NamespaceInfo, Error> {
+        self.change(request_id, |connection| {
+            let request = v1::EndReadsRequest {
+                request_id: request_id.to_string(),
+                namespace: namespace.to_owned(),
+                reader: reader.to_owned(),
+            };
+            async move { NamespacesClient::new(connection).end_reads(request).await }
+        })
+        .await
+    }
+
     /// Returns the policy of `namespace`, and its numbers of stacks, resources and running actions.
     ///
     /// # Errors

@@ -5,6 +5,7 @@ use anneal_proto::v1::{self, reviews_client::ReviewsClient, text_part::Kind};
 use crate::{
     Client, ConfigurationRequest, Error, PlanOptions, RequestId, Submission, Text,
     call::{ResponseTimeout, SideEffect},
+    stacks::stream_error,
     submission::whole_parts,
 };
 
@@ -43,8 +44,8 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// Returns the same errors as [`Client::preview`], or [`Error::TooLarge`] if the namespace has
-    /// too many open reviews.
+    /// Returns the same errors as [`Client::preview`], or [`Error::TooLarge`] if the namespace's
+    /// open reviews have reached their size limit.
     pub async fn create_review(
         &self,
         request_id: &RequestId,
@@ -62,7 +63,30 @@ impl Client {
             };
             self.send_review(request_id, request)
         };
-        self.upload(&header, submission.texts, send).await
+        let details = self.upload(&header, submission.texts, send).await?;
+        match &details.review {
+            Some(review) if review.key != request.key => Err(self.withdraw_keyless(review).await),
+            _ => Ok(details),
+        }
+    }
+
+    /// Withdraws a review whose key a member of an earlier release has ignored, and returns the
+    /// error for the request.
+    async fn withdraw_keyless(&self, review: &v1::Review) -> Error {
+        let request = v1::DecideReviewRequest {
+            namespace: review.namespace.clone(),
+            id: review.id.clone(),
+            ..Default::default()
+        };
+        let id = &review.id;
+        let outcome = match self.reject_review(&RequestId::fresh(), request).await {
+            Ok(_) => format!("review {id} was withdrawn"),
+            Err(error) => format!("review {id} is open without a key ({error})"),
+        };
+        stream_error(&tonic::Status::failed_precondition(format!(
+            "the cluster does not support --review-key, so {outcome}: upgrade all members, and run \
+             `anneal cluster upgrade`"
+        )))
     }
 
     async fn send_review(

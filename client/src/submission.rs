@@ -238,6 +238,7 @@ impl Submission {
             stored_source: plan.stored_source,
             downstream: plan.downstream.clone(),
             returns_outputs: false,
+            returns_inputs: false,
             planned_sources: Vec::new(),
             is_auto_approved: plan.is_auto_approved,
             reports_progress: false,

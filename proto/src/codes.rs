@@ -135,7 +135,7 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("too_busy", "The request was abandoned, because other requests kept modifying the stack."),
     ("too_large", "The request exceeds a size limit."),
     ("too_many_resources", "The stack would exceed the limit on resources."),
-    ("too_many_reviews", "The namespace has reached its limit of open reviews."),
+    ("too_many_reviews", "The namespace's open reviews have reached their size limit."),
     ("too_many_signals", "The resource has reached its limit on signals."),
     ("too_many_tokens", "The cluster has reached its limit on tokens."),
     ("too_many_webhooks", "The namespace has reached its limit on webhooks."),

@@ -64,6 +64,15 @@ impl Config {
         rules.flat_map(|rule| &rule.roles).map(String::as_str)
     }
 
+    /// Returns the roles that the rules grant for the `claims` of a token that was verified earlier,
+    /// and that may have expired since.
+    pub fn roles_for(&self, claims: &str) -> Vec<String> {
+        let claims: serde_json::Value = serde_json::from_str(claims).unwrap_or_default();
+        let mut issuers = self.issuers.iter();
+        let issuer = issuers.find(|it| claims["iss"] == it.provider.issuer.as_str());
+        issuer.map_or_else(Vec::new, |it| crate::rules::roles(&it.rules, &claims))
+    }
+
     /// Reads and validates a file, without contacting any provider.
     ///
     /// # Errors

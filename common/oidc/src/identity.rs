@@ -25,6 +25,8 @@ pub struct Identity {
     pub roles: Vec<String>,
     /// Expiry time of the token, in milliseconds since the Unix epoch.
     pub expires_ms: u64,
+    /// The token's claims as JSON, for [`Config::roles_for`](crate::Config::roles_for).
+    pub claims: String,
 }
 
 impl Identity {
@@ -89,6 +91,7 @@ mod tests {
             name: None,
             roles: vec![role.into()],
             expires_ms,
+            claims: String::new(),
         }
     }
 

@@ -220,6 +220,7 @@ impl Issuer {
                 .map(str::to_owned),
             roles: rules::roles(&config.rules, claims),
             expires_ms,
+            claims: claims.to_string(),
         };
         if identity.roles.is_empty() {
             let names = claims

@@ -5,10 +5,13 @@
 
 use anneal_client::{StackName, v1};
 
-use super::{plan, readers, review, text};
+use super::{plan, problems, readers, review, text};
 
-/// Maximum size of the plan's text, in bytes. GitHub accepts comments of 65,536 characters.
-const MAX_TEXT_BYTES: usize = 50_000;
+/// Maximum size of the whole comment, in bytes. GitHub accepts comments of 65,536 characters, which
+/// leaves room for a pipeline's own text.
+const MAX_COMMENT_BYTES: usize = 50_000;
+/// Room for the markup around a code block and for the warning that the block is cut, in bytes.
+const MARKUP_BYTES: usize = 300;
 /// Maximum size of each list above the plan, in bytes.
 const MAX_LIST_BYTES: usize = 4_000;
 
@@ -28,7 +31,7 @@ pub fn plan(
     let mut out = format!("### Plan for `{stack}`: {changes}\n\n");
     let destroyed = String::from_iter(resources.iter().filter_map(readers::destruction));
     let warnings = summary.warnings.iter();
-    let warnings = String::from_iter(warnings.map(|warning| format!("{}\n", warning.message)));
+    let warnings = String::from_iter(warnings.map(|warning| problems::headline(warning) + "\n"));
     let lists = [
         ("This plan destroys", destroyed),
         (readers::TITLE, readers::overview(stack, summary)),
@@ -39,13 +42,14 @@ pub fn plan(
             out += &format!("**{title}:**\n\n{}\n", code_block(&list, MAX_LIST_BYTES));
         }
     }
+    let room = MAX_COMMENT_BYTES.saturating_sub(out.len() + 2 * MARKUP_BYTES);
     if !summary.is_downstream || summary.readers.is_empty() {
-        return out + &collapsed("Show the plan", rendered, MAX_TEXT_BYTES);
+        return out + &collapsed("Show the plan", rendered, room);
     }
     let downstream = readers::render(stack, summary);
-    let limit = (MAX_TEXT_BYTES / 2).max(MAX_TEXT_BYTES.saturating_sub(downstream.len()));
-    let rest = MAX_TEXT_BYTES - limit.min(rendered.len());
+    let limit = (room / 2).max(room.saturating_sub(downstream.len()));
     out += &collapsed("Show the plan", rendered, limit);
+    let rest = MAX_COMMENT_BYTES.saturating_sub(out.len() + MARKUP_BYTES);
     out + "\n" + &collapsed("Show the plans of the other stacks", &downstream, rest)
 }
 
@@ -76,9 +80,14 @@ pub fn review(details: &v1::ReviewDetails) -> String {
 /// Returns `content` in a code block, followed by a warning if `content` exceeds `limit` bytes.
 fn code_block(content: &str, limit: usize) -> String {
     let content = text::printable(content.trim_matches('\n'));
-    let shown = &content[..content.floor_char_boundary(limit)];
-    let longest = shown.split(|c| c != '`').map(str::len).max();
-    let fence = "`".repeat(longest.unwrap_or_default().max(2) + 1);
+    let mut shown = &content[..content.floor_char_boundary(limit)];
+    // Both fences are longer than the text's longest run of backticks, and that part counts too.
+    let fences = 2 * longest_backtick_run(shown);
+    if shown.len() + fences > limit {
+        let size = limit.saturating_sub(fences).max(limit / 3);
+        shown = &shown[..shown.floor_char_boundary(size)];
+    }
+    let fence = "`".repeat(longest_backtick_run(shown).max(2) + 1);
     let mut block = format!("{fence}text\n{shown}\n{fence}\n");
     if shown.len() < content.len() {
         let omitted = content.len() - shown.len();
@@ -88,6 +97,11 @@ fn code_block(content: &str, limit: usize) -> String {
         );
     }
     block
+}
+
+fn longest_backtick_run(text: &str) -> usize {
+    let runs = text.split(|c| c != '`').map(str::len);
+    runs.max().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -101,6 +115,27 @@ mod tests {
             code_block(hostile, 100),
             format!("`````text\n{hostile}\n`````\n")
         );
+    }
+
+    #[test]
+    fn whole_comment_stays_within_its_limit() {
+        let stack = StackName::within("web", "app");
+        for filler in ["x", "`"] {
+            let long = filler.repeat(2 * MAX_COMMENT_BYTES);
+            for is_downstream in [false, true] {
+                let summary = v1::PreviewSummary {
+                    warnings: vec![v1::Problem {
+                        message: long.clone(),
+                        ..Default::default()
+                    }],
+                    readers: vec![v1::Reader::default(); 2_000],
+                    is_downstream,
+                    ..Default::default()
+                };
+                let size = plan(&stack, &summary, &[], &long).len();
+                assert!((40_000..=MAX_COMMENT_BYTES).contains(&size), "{size}");
+            }
+        }
     }
 
     #[test]

@@ -24,6 +24,19 @@ impl Sources {
     }
 }
 
+/// Describes a problem in one line, for a summary that has no room for its source excerpt.
+pub(crate) fn headline(problem: &v1::Problem) -> String {
+    // Only the problems of a Terraform configuration are rendered, and have a separate detail.
+    match problem.arguments.get("detail") {
+        Some(detail) if !problem.rendered.is_empty() => {
+            let parts = [&problem.field, &problem.message, detail].map(String::as_str);
+            let parts = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty()));
+            super::text::one_line(&parts.join(": "))
+        }
+        _ => problem.message.clone(),
+    }
+}
+
 /// Formats all problems with their source excerpts.
 pub fn show(problems: &[v1::Problem], sources: &Sources) -> String {
     let mut text = String::new();

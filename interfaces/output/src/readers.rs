@@ -197,7 +197,11 @@ fn warnings(reader: &v1::Reader) -> String {
             ("", _) | (_, 0) => String::new(),
             (file, line) => format!("{file}:{line}: "),
         };
-        let line = format!("{}: {place}{}", problem.severity, problem.message);
+        let line = format!(
+            "{}: {place}{}",
+            problem.severity,
+            super::problems::headline(problem)
+        );
         out += &paragraph(&text::truncated(&line, WARNING_CHARACTERS), 2);
     }
     if problems.len() > MAX_WARNINGS {

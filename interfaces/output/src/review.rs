@@ -4,9 +4,17 @@ use anneal_client::v1::ReviewState;
 use anneal_client::{StackName, v1};
 use serde_json::{Value, json};
 
-use super::{history, plan, plan_json, readers, text};
+use super::{history, plan, plan_json, problems, readers, text};
 
-pub const COLUMNS: &[&str] = &["id", "stack", "state", "changes", "planned by", "expires"];
+pub const COLUMNS: &[&str] = &[
+    "id",
+    "stack",
+    "state",
+    "changes",
+    "planned by",
+    "expires",
+    "key",
+];
 
 pub fn stack(review: &v1::Review) -> StackName {
     StackName::within(&review.namespace, &review.stack)
@@ -51,6 +59,7 @@ pub fn row(review: &v1::Review) -> Vec<String> {
         changes(review),
         planner,
         expiry(review),
+        text::cell(&review.key),
     ]
 }
 
@@ -63,6 +72,7 @@ pub fn to_json(review: &v1::Review) -> Value {
         "rejected_by": review.rejected_by,
         "created_ms": review.created_ms, "expires_ms": review.expires_ms,
         "message": review.message, "commit": review.commit, "branch": review.branch,
+        "key": review.key, "stale_reason": review.stale_reason,
     })
 }
 
@@ -127,19 +137,17 @@ fn render_with(details: &v1::ReviewDetails, readers: &str) -> String {
         out += readers;
         out.push('\n');
         fields.extend(plan.settings.iter().map(|it| ("setting", it.clone())));
-        fields.extend(
-            summary
-                .warnings
-                .into_iter()
-                .map(|it| ("warning", it.message)),
-        );
+        let warnings = summary.warnings.iter();
+        fields.extend(warnings.map(|it| ("warning", problems::headline(it))));
     }
     out.extend((details.recorded_plan.iter()).map(|plan| history::render_plan(plan) + "\n"));
     let (id, stack, state) = (&review.id, stack(&review), state(&review));
     out += &format!("Review {id} of stack {stack}: {state}\n");
     fields.extend([
+        ("because", review.stale_reason.clone()),
         ("changes", changes(&review)),
         ("expires", expiry(&review)),
+        ("key", review.key),
         ("message", review.message),
         ("commit", history::commit(&review.commit, &review.branch)),
         ("planned by", review.planned_by),

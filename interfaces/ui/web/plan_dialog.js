@@ -7,6 +7,7 @@ import { prose } from "./format.js";
 import { errorView, notice } from "./notice.js";
 import { renderPlan } from "./plan.js";
 import { applyPlan, fetchPlan, isStale, REVIEW_MESSAGE, STALE_MESSAGE, withRefresh } from "./planning.js";
+import { headline } from "./problems.js";
 import { navigate, toStack } from "./route.js";
 
 /** @typedef {{namespace: string, name: string}} Ref */
@@ -102,9 +103,7 @@ function planDialog({ namespace, name }, fields, { title, intro, verb, success, 
       const retry = el("button", { type: "button", click: () => load(request) }, "Plan again");
       return render(content, errorView(error), retry);
     }
-    const warnings = plan.summary.warnings.map(({ message }) =>
-      el("p", { class: "problem" }, "Warning: ", prose(message)),
-    );
+    const warnings = plan.summary.warnings.map((it) => el("p", { class: "problem" }, "Warning: ", prose(headline(it))));
     render(content, ...warnings, ...renderPlan(plan, () => load(withRefresh(request))));
     dialog.update({
       isEnabled: plan.summary.has_changes || fields.verb !== STORED_TEMPLATE.verb,

@@ -16,6 +16,13 @@ const messageOf = (problem) =>
     : problem.message;
 
 /**
+ * Describes a problem in one line. Only the problems of a Terraform configuration have a separate detail.
+ * @param {Problem} problem
+ */
+export const headline = ({ field, message, rendered, arguments: values }) =>
+  rendered && values.detail ? [field, message, values.detail].filter(Boolean).join(": ") : message;
+
+/**
  * @param {Problem[]} problems
  * @param {{goTo: (source: string, line: number, column: number) => void, choose: (name: string) => void}} texts
  */

@@ -10,6 +10,7 @@ import { poll, retry } from "./live.js";
 import { errorView, notice } from "./notice.js";
 import { fetchReviews, isOpen, reviewState } from "./open_reviews.js";
 import { renderStoredPlan } from "./plan.js";
+import { headline } from "./problems.js";
 import { planView } from "./recorded.js";
 import { navigate, toReview, toStack } from "./route.js";
 import { hasRole, userName } from "./session.js";
@@ -90,12 +91,12 @@ export function reviewsPage(signal) {
  * @param {Review[]} reviews
  */
 function table(title, reviews) {
-  const headers = ["Stack", "State", "Changes", "Message", "Planned by", "Requested"];
+  const headers = ["Stack", "State", "Changes", "Message", "Planned by", "Requested", "Key"];
   const row = (/** @type {Review} */ it) => {
     const link = el("a", { href: toReview(it) }, name(stackName(it)));
     const message = el("span", { class: "message" }, it.message && name(it.message.split("\n")[0], "text"), origin(it));
     const cells = [link, stateTag(it), changeSummary(it), message, name(it.planned_by, "by"), time(it.created_ms)];
-    return el("tr", { "data-key": it.id }, ...cells.map((cell) => el("td", {}, cell)));
+    return el("tr", { "data-key": it.id }, ...[...cells, it.key && name(it.key)].map((cell) => el("td", {}, cell)));
   };
   const head = el("thead", {}, el("tr", {}, ...headers.map((it) => el("th", { scope: "col" }, it))));
   return el(
@@ -151,7 +152,9 @@ function facts({ review, plan }) {
   const rows = Object.entries({
     Stack: exists ? el("a", { href: toStack({ namespace, name: stack }) }, label) : label,
     State: stateTag(review),
+    "Stale because": text(review.stale_reason),
     Changes: changeSummary(review),
+    Key: text(review.key),
     Message: review.message && name(review.message, "text"),
     Commit: origin(review),
     "Planned by": text(review.planned_by),
@@ -176,7 +179,7 @@ function planPanel(review, { summary, resources, text, settings }, signal) {
     "section",
     { class: "panel plan" },
     el("h2", {}, "Plan"),
-    ...summary.warnings.map((it) => el("p", { class: "problem" }, "Warning: ", prose(it.message))),
+    ...summary.warnings.map((it) => el("p", { class: "problem" }, "Warning: ", prose(headline(it)))),
     ...settings.map((it) => el("p", {}, "Setting ", el("code", {}, it))),
     ...renderStoredPlan(summary, resources, graph),
     // Only the text shows new objects' values, outputs, moves and checks.

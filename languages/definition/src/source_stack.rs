@@ -164,6 +164,16 @@ impl SourceStack {
         self.uses_all.get() || self.used.borrow().contains(name)
     }
 
+    /// Returns the names of the outputs that have been read, including those that do not exist.
+    pub fn used_names(&self) -> BTreeSet<String> {
+        self.used.borrow().clone()
+    }
+
+    /// Returns whether the whole map of outputs has been read.
+    pub fn uses_all(&self) -> bool {
+        self.uses_all.get()
+    }
+
     /// Compares the outputs that were read earlier with their `current` values. Returns the names
     /// of the changed outputs, or `None` if nothing changed. An unavailable output counts as
     /// unchanged, and an output with unknown parts as changed.

@@ -103,6 +103,7 @@ impl Outbox {
     pub(crate) fn observe_reviews(&mut self, reviews: Vec<(String, StoredNotification)>) {
         let ids = reviews.iter().map(|(id, _)| id.clone()).collect();
         let known = std::mem::replace(&mut self.stored.known_reviews, ids);
+        let known = std::collections::BTreeSet::from_iter(known);
         for (id, notification) in reviews {
             if self.subscribed.contains(&notification.event) && !known.contains(&id) {
                 self.enqueue(notification);

@@ -127,6 +127,7 @@ fn api_context(context: &Context) -> service::Context {
         before: Arc::clone(&context.before),
         address: context.address.clone(),
         has_tls: context.config.tls.is_some(),
+        oidc: context.config.oidc.clone(),
         sessions: context.sessions.clone(),
         stack_gate: context.config.stack_gate.clone(),
         stop: context.stop.clone(),

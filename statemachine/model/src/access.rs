@@ -67,6 +67,10 @@ impl fmt::Display for Grant {
     }
 }
 
+/// How long an expired token stays listed, so that users can see why it is rejected. All replicas
+/// must agree on this value.
+pub const EXPIRED_TOKEN_RETENTION_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+
 /// An access token. Only a digest of the secret is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Token {

@@ -13,6 +13,7 @@
 mod legacy;
 
 use crate::command::{Change, ChangeStack, CommandKind};
+use crate::record::has_standing_read;
 
 /// The newest level that this build supports. Release 0.1.0 has level 0, 0.1.1 has level 1, 0.2.0
 /// has level 2, 0.3.0 has level 3, and 0.4.0 has level 4.
@@ -220,6 +221,11 @@ pub enum Feature {
     /// Enables `StackOptions::source` and `StackOptions::reviews_when_out_of_date`. Members honour
     /// the planned outputs in a preview.
     LinkedStacks,
+    /// A review can have a key, and then replaces the earlier review with that key. A leader that
+    /// runs an older release would drop the key whenever it rewrites the review.
+    ReviewKeys,
+    /// Enables `RecordKind::StandingRead`.
+    StandingReads,
 }
 
 impl Feature {
@@ -296,6 +302,7 @@ impl Feature {
             | Self::JobRuns
             | Self::RevisionRecords
             | Self::LinkedStacks => 4,
+            Self::ReviewKeys | Self::StandingReads => 5,
         }
     }
 }
@@ -358,6 +365,9 @@ impl CommandKind {
             Self::ClearHook { .. } => Feature::Hooks.since(),
             Self::PauseCluster { .. } | Self::Rebootstrap => Feature::ClusterPause.since(),
             Self::DrainMember { .. } | Self::Audited { .. } => Feature::AuditLog.since(),
+            Self::WriteRecords { writes, .. } if has_standing_read(writes.as_slice()) => {
+                Feature::StandingReads.since()
+            }
             Self::WriteRecords { .. } => Feature::Namespaces.since(),
             Self::Host(_) => Feature::CallTakeover.since(),
             Self::RecordScans { .. } => Feature::Verification.since(),

@@ -21,6 +21,9 @@ pub enum RecordKind {
     /// The state machine creates the record empty, and keeps a deleted stack until the leader has
     /// removed the record.
     Publication,
+    /// Who has allowed the cluster to plan a stack with the outputs of another namespace, or when
+    /// that namespace has withdrawn the permission.
+    StandingRead,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -63,6 +66,16 @@ pub struct RecordWrite {
     pub value: Option<Bytes>,
     /// The version that the record must have before the write. An absent record has version 0.
     pub expected_version: Option<u64>,
+}
+
+pub(crate) const fn has_standing_read(mut writes: &[RecordWrite]) -> bool {
+    while let [write, rest @ ..] = writes {
+        if matches!(write.key.kind, RecordKind::StandingRead) {
+            return true;
+        }
+        writes = rest;
+    }
+    false
 }
 
 /// The fields of the audit log entry for a `WriteRecords` command.

@@ -4,7 +4,7 @@
 //! All replicas must agree on the limits below, so changing a limit requires a new
 //! [`Feature`](crate::level::Feature).
 
-use crate::access::{Revocation, Token};
+use crate::access::{EXPIRED_TOKEN_RETENTION_MS, Revocation, Token};
 use crate::context::ApplyContext;
 use crate::id::Text;
 use crate::outcome::{Outcome, Rejection};
@@ -13,8 +13,6 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// Maximum number of access tokens. Every member holds all tokens in memory, and only a client that
 /// never revokes its tokens should reach this limit.
 const MAX_TOKENS: usize = 10_000;
-/// How long an expired token stays listed, so that users can see why it is rejected.
-const EXPIRED_TOKEN_RETENTION_MS: u64 = 30 * DAY_MS;
 /// How long a revocation is retained after the certificate expires. A member with a slow clock
 /// still accepts an expired certificate, so this period must exceed any clock skew.
 const EXPIRED_REVOCATION_RETENTION_MS: u64 = DAY_MS;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anneal_client::{Error, Goal, PlanOptions, RequestId, Submission, v1};
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use prost::Message as _;
 
@@ -42,7 +43,7 @@ pub(crate) enum Review {
         /// File written by `anneal plan --out`. The cluster plans its inputs again
         plan: PathBuf,
         #[command(flatten)]
-        expiry: Expiry,
+        terms: Terms,
         #[command(flatten)]
         variables: Variables,
         #[command(flatten)]
@@ -56,7 +57,7 @@ pub(crate) enum Review {
         #[arg(long, value_name = "REVISION")]
         to: Option<u64>,
         #[command(flatten)]
-        expiry: Expiry,
+        terms: Terms,
     },
     /// List the plans that wait to be approved or applied
     List {
@@ -124,11 +125,25 @@ pub(crate) struct Decision {
     comment: Option<String>,
 }
 
-#[derive(Debug, Clone, Copy, Args)]
-pub(crate) struct Expiry {
+/// The options of a request for a review.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct Terms {
     /// Time within which the review must be approved and applied, up to 7 days [default: 24h]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
-    pub(super) expires_in: Option<Duration>,
+    expires_in: Option<Duration>,
+
+    /// Replace your open review of this stack that has the same key, such as the number of a pull
+    /// request
+    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
+    review_key: Option<String>,
+}
+
+impl Terms {
+    /// Returns the first of the flags that is given.
+    pub(super) fn first_flag(&self) -> Option<&'static str> {
+        let expires_in = self.expires_in.map(|_| "--expires-in");
+        expires_in.or(self.review_key.as_ref().map(|_| "--review-key"))
+    }
 }
 
 impl Review {
@@ -160,22 +175,22 @@ impl Review {
         match self {
             Self::Request {
                 plan,
-                expiry,
+                terms,
                 variables,
                 credentials,
             } => {
                 let message = read_saved(ctx, session, &plan, (&variables, &credentials)).await?;
                 check_request(ctx, client, &message).await?;
-                request(ctx, session, message, expiry, rejection)
+                request(ctx, session, message, &terms, rejection)
                     .await
                     .map(drop)
             }
-            Self::Rollback { target, to, expiry } => {
+            Self::Rollback { target, to, terms } => {
                 let mut options = PlanOptions::default();
                 options.to_revision = to;
                 let message =
                     Submission::rollback(ctx.stack(&target.stack)).review_request(&options);
-                request(ctx, session, message, expiry, failure)
+                request(ctx, session, message, &terms, failure)
                     .await
                     .map(drop)
             }
@@ -293,7 +308,7 @@ pub(super) async fn request(
     ctx: &CliContext,
     session: &Session,
     mut message: v1::CreateReviewRequest,
-    expiry: Expiry,
+    terms: &Terms,
     explain: impl FnOnce(Error) -> Failure,
 ) -> Outcome<bool> {
     if session.is_embedded() {
@@ -307,7 +322,8 @@ pub(super) async fn request(
             "keep large files, such as archives, in an object store, and refer to them by name",
         ));
     }
-    let lifetime_ms = expiry.expires_in.map_or(0, |it| it.as_millis().max(1));
+    message.key = terms.review_key.clone().unwrap_or_default();
+    let lifetime_ms = terms.expires_in.map_or(0, |it| it.as_millis().max(1));
     message.lifetime_ms = lifetime_ms.try_into().unwrap_or(u64::MAX);
     let request_id = RequestId::fresh();
     let created = session.client.create_review(&request_id, message);
@@ -331,6 +347,7 @@ async fn apply(
     let details = target.fetch(ctx, session, false).await?;
     let reviewed = details.review.unwrap_or_default();
     let (client, stack) = (&session.client, &review::stack(&reviewed));
+    session.follow_provider_log(stack).await;
     let mut message = v1::ApplyReviewRequest {
         namespace: reviewed.namespace,
         id: reviewed.id,

@@ -21,6 +21,7 @@ Anneal's own flags:
   -publish-state[=false]             Write the state to the backend after each apply
   -publish-state=resume              Publish again after someone else wrote to the backend
   -request-review                    Store the plan for `anneal review`
+  -review-key KEY                    Replace your open review that has this key
   -pass-env PATTERNS, -pass-file F   Run on a cluster with this job's credentials
   -cluster-credentials[=checks]      Use the cluster's instead, or only for drift checks
   -clean-workdir                     Start without the files that earlier applies left

@@ -543,7 +543,7 @@ fn missing_credentials_message(user: Option<u32>) -> String {
 }
 
 /// Parses a hexadecimal SHA-256 digest.
-fn parse_digest(text: &str) -> Option<Digest> {
+pub(super) fn parse_digest(text: &str) -> Option<Digest> {
     let byte = |at: usize| u8::from_str_radix(text.get(2 * at..2 * at + 2)?, 16).ok();
     let bytes: Option<Vec<u8>> = (0..32).map(byte).collect();
     Some(Digest(bytes?.try_into().ok()?))

@@ -155,6 +155,7 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             // able to change the policy, so a cluster-wide administrator is required.
             ("SetPolicy", InAllNamespaces(Admin)),
             ("UnsetPolicy", InAllNamespaces(Admin)),
+            ("EndReads", InNamespace(Admin)),
             ("Get", InNamespace(Viewer)),
             // A role in any namespace is enough, because the RPC handler filters the result to the
             // namespaces that the caller may read.

@@ -7,6 +7,7 @@
 //! a second approver. A cluster-wide administrator can create new identities, but gains nothing
 //! from doing so: that role can already remove the approval policy.
 
+use anneal_proto::v1;
 use anneal_statemachine::access::Role;
 use anneal_store::replica::Replica;
 use prost::Message;
@@ -16,6 +17,7 @@ use super::{
     caller::{AuthMethod, Caller},
     credentials::unauthenticated,
     permit::Permit,
+    stored_credential,
 };
 
 /// Header in which a member forwards the encoded [`Identity`] of its caller to the leader.
@@ -37,6 +39,9 @@ pub(crate) struct Identity {
     pub(crate) token_created_ms: u64,
     #[prost(bool, tag = "4")]
     pub(crate) is_cluster_admin: bool,
+    /// Absent if a member of release 0.4.0 or earlier has forwarded the request.
+    #[prost(message, optional, boxed, tag = "5")]
+    pub(crate) credential: Option<Box<v1::StoredCredential>>,
 }
 
 impl Identity {
@@ -80,6 +85,7 @@ impl Identity {
             name: caller.name(),
             token_created_ms,
             is_cluster_admin: caller.has_role(Role::Admin, None),
+            credential: Some(Box::new(stored_credential::describe(caller))),
         })
     }
 }

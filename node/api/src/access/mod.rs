@@ -23,4 +23,5 @@ pub mod permit;
 pub(crate) mod request_scope;
 pub mod revocation;
 pub mod sessions;
+pub(crate) mod stored_credential;
 pub mod token;

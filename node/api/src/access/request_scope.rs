@@ -115,6 +115,7 @@ of_namespace! {
     FindStoredFilesRequest,
     GeneratedFilesRequest,
     ProviderLogsRequest,
+    EndReadsRequest,
     DecideReviewRequest,
     ApplyReviewRequest,
     MarkHealthRequest,

@@ -13,6 +13,8 @@ use anneal_statemachine::{
 use anneal_telemetry::clock::now_ms;
 use tonic::{Request, Response, Status};
 
+pub(super) use crate::access::stored_credential::grant_to_proto;
+
 use super::{
     Api,
     forward::{CallRoute, on_leader, route_call},
@@ -142,8 +144,12 @@ impl Access for Api {
         check_may_grant(&caller, &grants.unwrap_or_default())?;
         let message = on_leader!(self, request, AccessClient, revoke_token);
         let request = request_id(&message.request_id).map_err(to_status)?;
-        let id = message.id.into();
-        self.commit(CommandKind::RevokeToken { request, id }).await
+        let id = message.id.as_str().into();
+        let reply = self
+            .commit(CommandKind::RevokeToken { request, id })
+            .await?;
+        self.mark_revoked_reads(Some(&message.id)).await?;
+        Ok(reply)
     }
 
     async fn revoke_certificate(
@@ -166,7 +172,9 @@ impl Access for Api {
             request,
             certificate,
         };
-        self.commit(revoke).await
+        let reply = self.commit(revoke).await?;
+        self.mark_revoked_reads(None).await?;
+        Ok(reply)
     }
 
     async fn list(
@@ -264,13 +272,6 @@ fn parse_grant(grant: &v1::Grant) -> Result<Grant, Status> {
         role,
         namespace: named.map(Into::into),
     })
-}
-
-pub(super) fn grant_to_proto(grant: &Grant) -> v1::Grant {
-    v1::Grant {
-        role: grant.role.as_str().to_owned(),
-        namespace: grant.namespace.as_ref().map(ToString::to_string),
-    }
 }
 
 fn token_to_proto(token: &Token) -> v1::Token {

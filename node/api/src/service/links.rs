@@ -134,6 +134,22 @@ impl Links {
         readers
     }
 
+    /// Like [`Self::readers_of`], for all stacks that `namespace` has or had.
+    pub(crate) fn readers_of_namespace(&self, namespace: &str) -> BTreeSet<StackId> {
+        let first = Link::Source(namespace.to_owned(), String::new());
+        let names: Vec<String> = {
+            let index = self.current();
+            let links = index.by_link.range(first..);
+            let names = links.map_while(|(link, _)| match link {
+                Link::Source(owner, name) if owner == namespace => Some(name.clone()),
+                _ => None,
+            });
+            names.collect()
+        };
+        let readers = names.iter().map(|name| self.readers_of(namespace, name));
+        readers.flatten().collect()
+    }
+
     /// Returns the stacks whose outputs the stack `id` has read, sorted by namespace and name.
     pub(crate) fn sources_of(&self, id: StackId) -> Vec<v1::SourceName> {
         let index = self.current();

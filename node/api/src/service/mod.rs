@@ -47,6 +47,7 @@ mod plans;
 mod provider_logs;
 mod provider_types;
 mod reads;
+mod record_writes;
 mod redact;
 mod resource;
 mod resources;
@@ -62,6 +63,7 @@ mod stack;
 mod stack_action;
 mod stack_gate;
 mod stacks;
+mod standing_reads;
 mod submissions;
 mod target;
 mod template;
@@ -88,7 +90,10 @@ use tonic::service::RoutesBuilder;
 
 pub use self::export::export_with_secrets;
 use self::links::Links;
-use crate::{access::sessions::Sessions, overview::OverviewCache};
+use crate::{
+    access::{oidc, sessions::Sessions},
+    overview::OverviewCache,
+};
 
 /// Maximum size of an incoming message, in bytes. The largest legitimate message is a 1 MiB
 /// submission chunk.
@@ -109,8 +114,9 @@ pub(crate) struct Api {
     pub(crate) public_instances: redact::PublicInstances,
     /// Which stacks read which, and the Terraform states that they stand for.
     pub(crate) links: Links,
-    /// Held while a review is stored, so that concurrent requests cannot exceed a limit together.
-    pub(crate) review_insertions: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) review_insertions: reviews::Insertions,
+    /// The rules that give roles to OIDC tokens.
+    pub(crate) oidc: Option<Arc<oidc::Config>>,
     /// The member's data directory.
     pub(crate) data_dir: PathBuf,
     /// The identity of the machine that the member runs on.
@@ -147,6 +153,8 @@ pub struct Context {
     pub address: String,
     /// Whether the member talks to its peers over TLS.
     pub has_tls: bool,
+    /// The OIDC issuers that the member trusts.
+    pub oidc: Option<oidc::Config>,
     /// Browser sessions, shared with the listener.
     pub sessions: Sessions,
     /// If set, the gate to open for each stack that a client changes or resumes.
@@ -171,7 +179,8 @@ pub fn mount(
         observer,
         overviews: OverviewCache::default(),
         public_instances: redact::PublicInstances::default(),
-        review_insertions: Arc::default(),
+        review_insertions: reviews::Insertions::default(),
+        oidc: context.oidc.map(Arc::new),
         data_dir: context.data_dir,
         host: context.host,
         previous_addresses: context.before,
@@ -185,7 +194,7 @@ pub fn mount(
     api.submitter = api.submitter.with_output_reader(output_reader);
     // Local state is open only while a command runs, and that command must not plan other stacks.
     if api.stack_gate.is_none() {
-        let reviewer = reviews::out_of_date::run(api.clone());
+        let reviewer = reviews::background::run(api.clone());
         tokio::spawn(api.stop.clone().run_until_cancelled_owned(reviewer));
     }
     let precompute = api.overviews.clone().prefetch_layouts(api.replica.clone());

@@ -100,12 +100,27 @@ impl Namespaces for Api {
         Ok(Response::new(reply))
     }
 
+    async fn end_reads(
+        &self,
+        request: Request<v1::EndReadsRequest>,
+    ) -> Result<Response<v1::NamespaceInfo>, Status> {
+        let message = on_leader!(self, request, NamespacesClient, end_reads);
+        self.end_standing_reads(&message).await?;
+        let mut info = self.read_namespace(&message.namespace).await?;
+        info.readers = self.reading_namespaces(&info.name).await?;
+        Ok(Response::new(info))
+    }
+
     async fn get(
         &self,
         request: Request<v1::GetNamespaceRequest>,
     ) -> Result<Response<v1::NamespaceInfo>, Status> {
+        let caller = Permit::from_request(&request)?.caller;
         let message = authorize(request)?;
         let mut info = self.read_namespace(&message.namespace).await?;
+        if caller.has_role(Role::Admin, Some(&info.name)) {
+            info.readers = self.reading_namespaces(&info.name).await?;
+        }
         let has_quota = info
             .policy
             .as_ref()
@@ -321,6 +336,7 @@ fn describe(state: &StateMachine, name: &str) -> v1::NamespaceInfo {
         name: name.to_owned(),
         uses_default: policy.is_some() && version.is_none(),
         storage_bytes: None,
+        readers: Vec::new(),
         policy,
         version: version.unwrap_or(0),
         stacks: usage.stacks,

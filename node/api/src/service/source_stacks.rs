@@ -8,10 +8,16 @@ use anneal_changes::configuration::publication::{self, PublishedRevision};
 use anneal_changes::submission::{OutputReader, SourceSelector, read_head};
 use anneal_definition::source_stack::{OutputValue, SourceOutput, SourceOutputs, SourceStack};
 use anneal_proto::{stored::v1 as stored, v1};
-use anneal_statemachine::{StateMachine, access::Role, id::StackId, level::Feature};
+use anneal_statemachine::{
+    StateMachine,
+    access::Role,
+    id::StackId,
+    level::Feature,
+    view::{Phase, Status},
+};
 
 use super::{Api, links, outputs::last_output};
-use crate::access::disclosure::Disclosure;
+use crate::access::{disclosure::Disclosure, stored_credential::includes_role};
 
 /// A possible match when looking up the stack whose outputs a submission wants to read.
 struct Candidate {
@@ -34,10 +40,7 @@ impl Candidate {
 }
 
 pub(super) fn has_role(header: &v1::SubmitHeader, role: Role, namespace: &str) -> bool {
-    header.grants.iter().any(|grant| {
-        Role::from_name(&grant.role).is_some_and(|granted| granted >= role)
-            && grant.namespace.as_ref().is_none_or(|it| it == namespace)
-    })
+    includes_role(&header.grants, role, namespace)
 }
 
 /// Converts planned outputs, and withholds the sensitive ones unless `reads_secrets` is set.
@@ -212,6 +215,37 @@ impl Api {
     /// Returns all outputs of stack `id`, with their secrets.
     pub(super) fn current_outputs(&self, id: StackId) -> SourceOutputs {
         self.permitted_outputs(id, &self.declared_outputs(id).unwrap_or_default(), true)
+    }
+
+    /// Like [`Self::current_outputs`], but an output is unavailable while a resource that it refers
+    /// to is unsettled, because its value may be partly old and partly new. Returns `None` if the
+    /// stack cannot be read, or moves on during the call.
+    pub(super) fn settled_outputs(&self, id: StackId) -> Option<SourceOutputs> {
+        let revision = (self.replica).read(|state| Some(state.stack(id)?.row.revision))?;
+        let head = self.head(id)?;
+        let unsettled = |state: &StateMachine| {
+            let stack = state.stack(id)?;
+            if stack.row.revision != revision || state.has_pending_changes(id) {
+                return None;
+            }
+            let is_settled = |name: &str| {
+                let resource = state.resource_named(id, name);
+                let resource = resource.and_then(|resource| state.resource(resource));
+                resource.is_some_and(|it| it.phase == Some(Phase::Settled))
+            };
+            let outputs = head.outputs.iter().filter(|output| {
+                stack.status != Status::Converged
+                    && !output.references.iter().all(|it| is_settled(&it.resource))
+            });
+            Some(Vec::from_iter(outputs.map(|output| output.name.clone())))
+        };
+        let before = self.replica.read(unsettled)?;
+        let mut outputs = self.permitted_outputs(id, &self.declared_outputs(id)?, true);
+        for name in before.into_iter().chain(self.replica.read(unsettled)?) {
+            let reason = "its resources are changing".to_owned();
+            outputs.insert(name, SourceOutput::Unavailable(reason));
+        }
+        Some(outputs)
     }
 
     /// Returns the stacks whose outputs have changed since the stack `id` read them.

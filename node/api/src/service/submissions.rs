@@ -43,7 +43,10 @@ use super::{
     stack_gate::Restart,
 };
 use crate::{
-    access::permit::{Permit, permission_denied},
+    access::{
+        identity::Identity,
+        permit::{Permit, permission_denied},
+    },
     status::to_status,
 };
 
@@ -78,15 +81,19 @@ impl Api {
 
     async fn route_submission(
         &self,
-        request: Request<Streaming<v1::SubmitChunk>>,
+        mut request: Request<Streaming<v1::SubmitChunk>>,
     ) -> Result<Response<v1::SubmitReply>, Status> {
+        let caller = Identity::attach(&self.replica, &mut request)?;
         if let CallRoute::Forward(leader) = route_call(&self.replica, request.metadata()).await? {
             let send =
                 |channel, chunks| async move { StacksClient::new(channel).submit(chunks).await };
             return self.forward_submission(leader, request, send).await;
         }
         let received = self.receive(request).await?;
+        self.prepare_standing_reads(&received.header).await?;
         let outcome = self.submit_unreviewed(received).await?;
+        let credentials = Vec::from_iter(caller.credential.as_deref());
+        self.grant_standing_reads(&outcome, &credentials).await?;
         Ok(Response::new(submit_reply(outcome)))
     }
 
@@ -115,6 +122,8 @@ impl Api {
                 Restart::EndsPause,
             )?;
         }
+        // This change may restore an input whose earlier change has made a review stale.
+        Box::pin(self.close_stale_reviews_around(&header.namespace, &header.name)).await;
         let mut submitter = if received.is_planned() {
             self.planning_submitter().await?
         } else {
@@ -320,9 +329,12 @@ impl Api {
         self.check_review_option(header).await?;
         // Outputs of the caller's choice would be recorded, and later compared with the real ones.
         if !permit.caller.is_member
-            && (header.returns_outputs || !header.planned_sources.is_empty())
+            && (header.returns_outputs
+                || header.returns_inputs
+                || !header.planned_sources.is_empty())
         {
-            let message = "only a cluster member may set `returns_outputs` or `planned_sources`";
+            let message = "only a cluster member may set `returns_inputs`, `returns_outputs` or \
+                           `planned_sources`";
             return Err(permission_denied(message));
         }
         if (header.configuration.iter()).any(|settings| settings.passed.is_some()) {

@@ -35,6 +35,10 @@ impl ConfigurationSources<'_> {
         let snapshot = Snapshot::take(self.replica, received, self.monitor.host());
         let (mut plan, change) = self.prepare(received, Purpose::Preview)?.into_parts();
         self.compiler.admit(header, &change.difference)?;
+        if header.returns_inputs {
+            let document = crate::inputs::parameters_document(&change.difference);
+            plan.extra_documents.push(document);
+        }
         // Whether an object may be imported also depends on other stacks.
         if let Some(inputs) =
             (plan.reusable.take()).filter(|_| change.difference.imports.is_empty())

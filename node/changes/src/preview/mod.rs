@@ -216,13 +216,21 @@ impl PlanSources<'_> {
         } else {
             None
         };
+        let mut documents = Vec::new();
+        if header.returns_inputs {
+            let reads = crate::inputs::template_reads(replica, header, &prepared)?;
+            documents.push(crate::inputs::reads_document(reads));
+            documents.push(crate::inputs::parameters_document(&prepared.difference));
+        }
         let wanted = outputs.as_deref().unwrap_or_default();
         let (record, plan) = self.plan(received, prepared, refresh, wanted)?;
         if is_applicable {
             summary.plan_id = record.id();
         }
         let outputs = outputs.map(|_| plan.outputs);
-        let document = (header.returns_outputs).then(|| crate::outputs::document(stack, outputs));
+        if header.returns_outputs {
+            documents.push(crate::outputs::document(stack, outputs));
+        }
         if let Some((snapshot, change_id)) = reusable.filter(|_| plan.plan_error.is_none()) {
             let (effects, bytes) = (plan.effects, plan.resources.len() * ITEM_BYTES);
             let kept = KeptPlan { change_id, effects };
@@ -244,7 +252,7 @@ impl PlanSources<'_> {
             resources,
             questions,
             leftovers,
-            documents: Vec::from_iter(document),
+            documents,
         })
     }
 

@@ -18,6 +18,7 @@ pub(super) fn kind(kind: RecordKind) -> u64 {
         RecordKind::Webhook => 4,
         RecordKind::Delivery => 5,
         RecordKind::Publication => 6,
+        RecordKind::StandingRead => 7,
     }
 }
 
@@ -29,6 +30,7 @@ pub(super) fn read_kind(number: u64) -> Result<RecordKind, DecodeError> {
         4 => Ok(RecordKind::Webhook),
         5 => Ok(RecordKind::Delivery),
         6 => Ok(RecordKind::Publication),
+        7 => Ok(RecordKind::StandingRead),
         _ => Err(DecodeError::Unknown {
             field: "record kind",
             value: number.to_string(),

@@ -85,6 +85,12 @@ fn to_problem(diagnostic: &Diagnostic) -> v1::Problem {
         rendered: diagnostic.to_string(),
         ..v1::Problem::default()
     };
+    // Summaries of a plan list each warning in one line. For a failed `check`, only the detail says
+    // what is wrong.
+    if diagnostic.severity == anneal_tf_syntax::Severity::Warning && !diagnostic.detail.is_empty() {
+        let detail = diagnostic.detail.to_string();
+        problem.arguments.insert("detail".to_owned(), detail);
+    }
     if let Some(span) = &diagnostic.span {
         let start = span.start();
         problem.source = span.source().name().to_owned();

@@ -330,6 +330,7 @@ impl Run<'_> {
             extra_documents = document::extras(self.configuration, context, inputs, &plan, stored);
             extra_documents.extend(self.planned_files(&plan)?);
             extra_documents.extend(outputs);
+            extra_documents.extend(sources.reads_document());
             if !self.configuration.terraform_json {
                 document::mask_stored_secrets(&mut plan, stored);
             }

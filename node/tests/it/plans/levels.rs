@@ -123,3 +123,20 @@ async fn terraform_configuration_is_rejected_with_advice_to_upgrade() {
     let (_, message) = rejection(fixture.server.client.plan_configuration(&request).await);
     assert!(message.contains("anneal cluster upgrade"), "{message}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn review_key_and_end_of_reads_are_rejected_with_advice_to_upgrade() {
+    let directory = tempfile::tempdir().unwrap();
+    let fixture = old_cluster(&directory).await;
+    let client = &fixture.server.client;
+    let request_id = anneal_client::RequestId::fresh();
+    let mut request = submission(&disk_in("b")).review_request(&PlanOptions::default());
+    request.key = "pr-1".to_owned();
+    let (_, message) = rejection(client.create_review(&request_id, request).await);
+    assert!(
+        message.contains("--review-key requires a higher"),
+        "{message}"
+    );
+    let (_, message) = rejection(client.end_reads(&request_id, "default", "web").await);
+    assert!(message.contains("anneal cluster upgrade"), "{message}");
+}

@@ -63,7 +63,13 @@ pub(crate) fn commands() -> Vec<(&'static str, CommandKind)> {
         change: Change::Create { difference },
         credentials: None,
     });
+    let standing_read = CommandKind::WriteRecords {
+        request: None,
+        writes: vec![write(RecordKind::StandingRead, Some("value"), Some(7))],
+        audit: None,
+    };
     vec![
+        ("write_standing_read", standing_read),
         ("write_publication", publication),
         ("create_publishing_stack", publishing),
         ("write_records", requested),

@@ -55,6 +55,23 @@ fn log_has_the_lines_of_the_plan_and_the_apply() {
 }
 
 #[test]
+fn log_has_the_lines_of_a_reviewed_apply() {
+    let project = Project::new(&thing("a", "")).with_provider().served();
+    let anneal = project.anneal();
+    let token = anneal.ok(&["token", "create", "reviewer", "--role", "operator"]);
+    let review = anneal.json(&["plan", "--request-review"]).unwrap();
+    let id = review["id"].as_str().unwrap();
+    let variables = [("ANNEAL_TOKEN", token.out.trim()), ("TF_LOG", "TRACE")];
+    let reviewer = with_variables(&project, &variables);
+    reviewer.ok(&["review", "approve", id, "--yes"]);
+    let printed = reviewer.ok(&["review", "apply", id]).err;
+    assert!(
+        printed.contains("provider.rehearsal: applying"),
+        "{printed}"
+    );
+}
+
+#[test]
 fn enforced_encryption_needs_a_key() {
     let block = "terraform {\nencryption {\nstate { enforced = true }\n}\n}\n";
     let project = Project::new(r#"resource "terraform_data" "a" { input = "plain-password" }"#);

@@ -3,7 +3,11 @@
 mod browser;
 mod configurations;
 mod entry_points;
+mod linked;
+mod many;
+mod standing_reads;
 mod templates;
+mod texts;
 mod uploads;
 
 use std::fs;
@@ -144,6 +148,11 @@ impl User {
             "token create {name} --role {role} --namespace default"
         ));
         created["token"].as_str().unwrap().to_owned()
+    }
+
+    #[track_caller]
+    fn state_of(&self, id: &str) -> Value {
+        self.json(&format!("review show {id}"))["state"].take()
     }
 
     /// Runs a command that requests a review, and returns the review's id.

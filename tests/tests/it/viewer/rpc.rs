@@ -42,7 +42,7 @@ const DENIED: &[(&str, &str)] = &[
         "anneal.v1.Access",
         "CreateToken RevokeToken RevokeCertificate List",
     ),
-    ("anneal.v1.Namespaces", "SetPolicy UnsetPolicy"),
+    ("anneal.v1.Namespaces", "SetPolicy UnsetPolicy EndReads"),
     ("anneal.v1.Reviews", "Create Approve Reject Apply"),
     ("anneal.v1.Secrets", "Set SetMany Delete"),
     ("anneal.v1.Webhooks", "Add Remove Test"),

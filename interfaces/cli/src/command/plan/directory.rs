@@ -54,7 +54,7 @@ impl PlanArgs {
                 let settings = change.request.header.configuration.take();
                 message.unstored_variables = settings.unwrap_or_default().variables;
             }
-            review::request(ctx, &session, message, self.expiry, rejection).await
+            review::request(ctx, &session, message, &self.terms, rejection).await
         }
         .await;
         session.close().await;

@@ -58,6 +58,7 @@ impl PlanArgs {
         edits: Vec<v1::StateEdit>,
         is_dry_run: bool,
     ) -> Outcome<Edited> {
+        self.check_terms()?;
         let imports = (edits.iter()).any(|edit| edit.kind() == v1::state_edit::Kind::Import);
         let settings = change.request.header.configuration.get_or_insert_default();
         settings.state_edits = edits;

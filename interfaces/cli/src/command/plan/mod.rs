@@ -51,7 +51,7 @@ pub(crate) struct PlanArgs {
     request_review: bool,
 
     #[command(flatten)]
-    expiry: review::Expiry,
+    terms: review::Terms,
 
     /// Also plan the stacks that read the changed outputs, and their readers. Their plans do not
     /// affect the exit code
@@ -81,9 +81,7 @@ pub(crate) struct PlanArgs {
 
 impl PlanArgs {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        if self.expiry.expires_in.is_some() && !self.request_review {
-            return Err(Failure::Usage("--expires-in needs --request-review".into()));
-        }
+        self.check_terms()?;
         let detailed_exitcode = self.detailed_exitcode;
         if !self.pass_to.is_empty() && !ctx.has_endpoints() {
             return Err(Failure::Usage(
@@ -109,6 +107,15 @@ impl PlanArgs {
             Err(Failure::Silent(PLAN_HAS_CHANGES))
         } else {
             Ok(())
+        }
+    }
+
+    fn check_terms(&self) -> Outcome {
+        match self.terms.first_flag() {
+            Some(flag) if !self.request_review => {
+                Err(Failure::Usage(format!("{flag} needs --request-review")))
+            }
+            _ => Ok(()),
         }
     }
 
@@ -141,7 +148,7 @@ impl PlanArgs {
         request.options.is_for_viewers = ctx.output_choice() == OutputChoice::Markdown;
         request.options.downstream = downstream;
         let has_changes = if self.request_review {
-            request_review(ctx, &session, &request, self.expiry).await
+            request_review(ctx, &session, &request, &self.terms).await
         } else {
             save_and_print(ctx, &session, &request, out.zip(destination.as_deref())).await
         };
@@ -154,7 +161,7 @@ async fn request_review(
     ctx: &CliContext,
     session: &Session,
     request: &PlanRequest,
-    expiry: review::Expiry,
+    terms: &review::Terms,
 ) -> Outcome<bool> {
     // The local template may protect resources from deletion. A delete request does not include the
     // template, so the cluster cannot enforce that protection. Check here instead: `compute` fails
@@ -164,7 +171,7 @@ async fn request_review(
     }
     let message = request.submission.review_request(&request.options);
     let explain = |error| with_sources(error, &request.sources());
-    review::request(ctx, session, message, expiry, explain).await
+    review::request(ctx, session, message, terms, explain).await
 }
 
 /// Computes the plan, saves it and prints it. Returns whether the plan has changes. `out` is the

@@ -34,7 +34,7 @@ impl PlanArgs {
             if self.request_review {
                 // The member leaves the ephemeral variables out of the review.
                 let message = request.review_request();
-                return review::request(ctx, &session, message, self.expiry, rejection).await;
+                return review::request(ctx, &session, message, &self.terms, rejection).await;
             }
             let plan = running::plan(&session, &request).await?;
             let printed = print::with_note(ctx, &request, &plan, None);

@@ -60,6 +60,11 @@ pub(crate) struct SetArgs {
     #[arg(long = "preview", alias = "dry-run")]
     dry_run: bool,
 
+    /// Stop the cluster from requesting reviews of that namespace's stacks with this namespace's
+    /// outputs, until somebody with a role here applies them again
+    #[arg(long, value_name = "NAMESPACE", conflicts_with_all = ["PolicyFlags", "dry_run", "default"])]
+    end_reads_by: Option<String>,
+
     #[command(flatten)]
     target: NamespaceName,
 }
@@ -125,6 +130,17 @@ impl Namespace {
 }
 
 async fn set(ctx: &CliContext, client: &Client, args: &SetArgs) -> Outcome {
+    if let Some(reader) = &args.end_reads_by {
+        let request_id = RequestId::fresh();
+        let info = client.end_reads(&request_id, args.target.name(), reader);
+        let reply = v1::PolicyChangeReply {
+            namespace: Some(info.await.map_err(failure)?),
+            changed: true,
+            ..Default::default()
+        };
+        let headline = format!("The standing reads of namespace {reader} have ended.");
+        return render::change(ctx.format(), reply, &headline);
+    }
     let current = client.get_namespace(args.target.name()).await;
     let current = current.map_err(failure)?;
     let policy = args.flags.apply_to(current.policy.unwrap_or_default());

@@ -1,7 +1,7 @@
 //! Prints namespaces and their policies.
 
 use anneal_client::v1::namespace_policy::AllowList;
-use anneal_client::v1::{NamespaceInfo, NamespacePolicy, PolicyChangeReply};
+use anneal_client::v1::{NamespaceInfo, NamespacePolicy, PolicyChangeReply, ReadingNamespace};
 use serde_json::{Value, json};
 
 use crate::cli::OutputFormat;
@@ -123,8 +123,28 @@ fn write_rules(out: &mut Out, info: &NamespaceInfo) -> Outcome {
     let limits = limits
         .iter()
         .filter_map(|(label, value)| Some((*label, value.as_deref()?)));
-    let mut rows = rows.into_iter().chain(limits);
+    let readers = Vec::from_iter(info.readers.iter().map(describe_reader));
+    let readers = readers.iter().map(|reader| ("read by", reader.as_str()));
+    let mut rows = rows.into_iter().chain(limits).chain(readers);
     rows.try_for_each(|(label, value)| out.line(&format!("{label:<17}{value}")))
+}
+
+fn describe_reader(reader: &ReadingNamespace) -> String {
+    let mut line = format!(
+        "{}: {}",
+        reader.name,
+        text::pluralize(reader.stacks, "stack")
+    );
+    if reader.standing_reads > 0 {
+        line += &format!(
+            ", {}",
+            text::pluralize(reader.standing_reads, "standing read")
+        );
+    }
+    if !reader.granted_by.is_empty() {
+        line += &format!(" (granted by {})", reader.granted_by.join(", "));
+    }
+    text::one_line(&line)
 }
 
 fn usage(count: u64, limit: Option<u64>) -> String {
@@ -163,7 +183,7 @@ fn to_json(info: &NamespaceInfo) -> Value {
             "require_approval": approval(policy),
         })
     });
-    json!({
+    let mut document = json!({
         "name": info.name,
         "policy": policy,
         "uses_default": info.uses_default,
@@ -172,5 +192,17 @@ fn to_json(info: &NamespaceInfo) -> Value {
         "stacks": info.stacks,
         "resources": info.resources,
         "running_actions": info.running_actions,
-    })
+    });
+    if !info.readers.is_empty() {
+        let reader = |it: &ReadingNamespace| {
+            json!({
+                "name": it.name,
+                "stacks": it.stacks,
+                "standing_reads": it.standing_reads,
+                "granted_by": it.granted_by,
+            })
+        };
+        document["readers"] = info.readers.iter().map(reader).collect();
+    }
+    document
 }

@@ -70,6 +70,7 @@ pub(super) fn stack_flags(flags: &mut Flags) -> Outcome<Vec<String>> {
     flags.accept_lock()?;
     copy_value(flags, "stack", &mut native);
     copy_value(flags, "message", &mut native);
+    copy_value(flags, "review-key", &mut native);
     copy_value(flags, "parallelism", &mut native);
     copy_switches(flags, &["start-empty"], &mut native)?;
     copy_values(flags, "pass-env", &mut native);

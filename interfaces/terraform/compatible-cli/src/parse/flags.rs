@@ -31,6 +31,7 @@ const VALUE_FLAGS: &[&str] = &[
     "plugin-dir",
     "replace",
     "review",
+    "review-key",
     "stack",
     "state",
     "state-out",

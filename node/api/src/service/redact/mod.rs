@@ -31,7 +31,7 @@ use std::{
 use anneal_changes::submission::{
     SubmitError, read_fragment, read_head, read_parameters, values::is_secret_by_type,
 };
-use anneal_definition::{nested::is_internal_parameter, provider::RESERVED_KEYS};
+use anneal_definition::{ParameterValues, nested::is_internal_parameter, provider::RESERVED_KEYS};
 use anneal_provider_core::Registry;
 use anneal_resource::{credentials, quoted};
 use anneal_statemachine::{
@@ -211,7 +211,18 @@ impl Redactor {
     /// Loads the hidden parameters and provider credentials of one revision.
     pub(super) fn load_parameters(&self, digest: Option<Digest>) {
         let parameters = digest.and_then(|digest| self.new_blob(digest, read_parameters));
-        for (name, mut parameter) in parameters.into_iter().flatten() {
+        self.add_parameters(parameters.unwrap_or_default());
+    }
+
+    /// Loads the hidden parameters that a plan would store, given their stored form.
+    pub(super) fn load_planned_parameters(&self, bytes: &[u8]) {
+        if !bytes.is_empty() {
+            self.add_parameters(self.checked(read_parameters(bytes)).unwrap_or_default());
+        }
+    }
+
+    fn add_parameters(&self, parameters: ParameterValues) {
+        for (name, mut parameter) in parameters {
             if parameter.hidden && !is_internal_parameter(&name) {
                 if let Some(credentials) = parameter.value.as_object_mut() {
                     // The reserved keys hold the provider's plugin and directory, not credentials.

@@ -8,6 +8,7 @@ use std::{cell::RefCell, sync::Arc};
 
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 use anneal_resource::credentials;
+use anneal_statemachine::id::StackId;
 use prost::Message as _;
 use tonic::Status;
 
@@ -23,20 +24,8 @@ impl Api {
         &self,
         header: &v1::SubmitHeader,
     ) -> Result<Redactor, Status> {
-        let (stack, credentials) = self.replica.read(|state| {
-            let stack = state.stack_named(&header.namespace, &header.name);
-            (stack, credentials::of_namespace(state, &header.namespace))
-        });
-        let mut redactor = Redactor {
-            replica: self.replica.clone(),
-            registry: Arc::clone(&self.registry),
-            stack: stack.unwrap_or_default(),
-            loaded: RefCell::default(),
-        };
-        if stack.is_none() {
-            let loaded = redactor.loaded.get_mut();
-            loaded.has_parameters = true;
-            credentials.values().for_each(|it| loaded.secrets.add(it));
+        let redactor = self.stack_redactor(&header.namespace, &header.name);
+        if redactor.stack == StackId::default() {
             return Ok(redactor);
         }
         let remembered = self.public_instances.clone();
@@ -47,6 +36,37 @@ impl Api {
         loading
             .await
             .map_err(|error| Status::internal(error.to_string()))
+    }
+
+    /// Returns a redactor for a stack that may not exist. Without the stack, the redactor has the
+    /// secrets of the namespace. Otherwise, nothing is loaded yet.
+    fn stack_redactor(&self, namespace: &str, name: &str) -> Redactor {
+        let stack = self
+            .replica
+            .read(|state| state.stack_named(namespace, name));
+        let mut redactor = Redactor {
+            replica: self.replica.clone(),
+            registry: Arc::clone(&self.registry),
+            stack: stack.unwrap_or_default(),
+            loaded: RefCell::default(),
+        };
+        if stack.is_none() {
+            let credentials = (self.replica).read(|it| credentials::of_namespace(it, namespace));
+            let loaded = redactor.loaded.get_mut();
+            loaded.has_parameters = true;
+            credentials.values().for_each(|it| loaded.secrets.add(it));
+        }
+        redactor
+    }
+
+    /// Returns a redactor for what people write about a stack. It has the namespace's secrets and the
+    /// stack's hidden parameters, but reads no object.
+    pub(in crate::service) fn note_redactor(&self, namespace: &str, name: &str) -> Redactor {
+        let redactor = self.stack_redactor(namespace, name);
+        if redactor.stack != StackId::default() {
+            redactor.start_batch();
+        }
+        redactor
     }
 }
 

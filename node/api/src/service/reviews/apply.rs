@@ -41,6 +41,10 @@ impl Api {
         };
         if is_first_attempt {
             self.require_second_person(&entry, caller).await?;
+            // A member of release 0.4.0 does not forward its caller's roles.
+            if let Some(credential) = &caller.credential {
+                self.require_secret_roles(&entry, &credential.grants, "applying it")?;
+            }
             entry.stored.apply_request_id = uuid::Uuid::now_v7().to_string();
         }
         let mut received = self.reviewed_submission(&entry).await?;
@@ -50,18 +54,26 @@ impl Api {
         let choice = message.cluster_credentials();
         add_credentials(&mut received, message.credentials, choice)?;
         add_variables(&mut received.header, message.variables);
+        self.prepare_standing_reads(&received.header).await?;
         entry.stored.last_request_id = message.request_id;
         entry.review.set_state(ReviewState::Applying);
         self.update_review(&mut entry, is_first_attempt.then_some("apply_review"))
             .await?;
 
-        let result = self
-            .submit_as_leader(received, None)
-            .await
-            .map(submit_reply);
+        let result = self.submit_as_leader(received, None).await;
+        if let Ok(outcome) = &result {
+            // If this fails, the review stays in the `applying` state, and the apply is repeated.
+            let credentials = caller.credential.as_deref().into_iter();
+            let credentials = Vec::from_iter(credentials.chain(&entry.stored.requester));
+            self.grant_standing_reads(outcome, &credentials).await?;
+        }
+        let result = result.map(submit_reply);
         let Some(state) = state_after(result.as_ref().err(), is_first_attempt) else {
             return result;
         };
+        if state == ReviewState::Stale {
+            entry.mark_stale("its apply found that the plan no longer holds".to_owned());
+        }
         entry.review.set_state(state);
         entry.stored.applied = result.as_ref().ok().map(|reply| v1::SubmitReply {
             warnings: Vec::new(),
@@ -72,7 +84,6 @@ impl Api {
         if let Err(error) = self.update_review(&mut entry, None).await {
             anneal_telemetry::warn!(id = %entry.review.id, %error, "cannot close the review");
         }
-        self.clean_up_reviews(&entry.review.namespace).await;
         result
     }
 

@@ -1,10 +1,16 @@
-//! The limits on the number and size of a namespace's reviews.
+//! The limits on the size of a namespace's open reviews. Their number is not limited.
+
+use std::collections::BTreeSet;
 
 use anneal_policy::Policy;
-use anneal_statemachine::{StateMachine, level::Feature};
+use anneal_statemachine::{StateMachine, level::Feature, record::RecordKind};
+use anneal_store::files::{
+    FileId, FileStore,
+    references::{BUNDLE_RECORD_SUFFIX, BundleReference},
+};
 use tonic::{Code, Status};
 
-use super::store::Entry;
+use super::store::{CONTENT_RECORD_SUFFIX, Entry};
 use crate::{
     service::Api,
     status::{status, storage_error_status, to_status},
@@ -15,60 +21,121 @@ use crate::{
 pub(super) const MAX_REQUEST_BYTES: usize = 320 << 20;
 /// Maximum size of a namespace's open reviews in the file store, in bytes.
 const MAX_NAMESPACE_BYTES: u64 = 2 << 30;
+/// Maximum size of the summaries of a namespace's open reviews, which every member keeps in memory.
+/// A summary takes about 1 KiB, and 40 KiB for the largest plans.
+const MAX_SUMMARY_BYTES: u64 = 256 << 20;
 /// Maximum size of a plan with its inputs below feature level 4, where a review is one log entry.
 pub(super) const MAX_LOGGED_REVIEW_BYTES: usize = 16 << 20;
 /// Maximum size of a namespace's open reviews below feature level 4, where every member keeps them
 /// in memory. This much always fits, so that a namespace at its quota can still have deletions
 /// reviewed.
 const BASIC_NAMESPACE_BYTES: u64 = 64 << 20;
-/// Maximum number of open reviews in a namespace, so that a listing needs no pages.
-const MAX_OPEN: usize = 100;
 
 /// Returns whether new reviews keep their plan and inputs in the file store.
 pub(super) fn uses_file_store(state: &StateMachine) -> bool {
     state.feature_level() >= Feature::StoredDirectories.since()
 }
 
-/// Checks that a review of `bytes` fits, and returns the resulting size of the open reviews.
-pub(super) fn check(state: &StateMachine, namespace: &str, bytes: u64) -> Result<u64, Status> {
-    let limit = if uses_file_store(state) {
-        MAX_NAMESPACE_BYTES
-    } else if bytes <= MAX_LOGGED_REVIEW_BYTES as u64 {
-        BASIC_NAMESPACE_BYTES
-    } else {
-        let message = format!(
-            "the plan and its inputs exceed the limit of {} MiB for a review at this feature \
-             level: run `anneal cluster upgrade`, or split the change",
-            MAX_LOGGED_REVIEW_BYTES >> 20
-        );
-        return Err(status(Code::ResourceExhausted, "too_large", &message));
-    };
-    let mut open = Entry::list(state, Some(namespace));
-    open.retain(Entry::is_open);
-    let total = bytes + open.iter().map(|it| it.content_bytes(state)).sum::<u64>();
-    if open.len() < MAX_OPEN && total <= limit {
-        return Ok(total);
+/// What the reviews that are stored as open take up.
+#[derive(Default)]
+struct Occupied {
+    summary_bytes: u64,
+    logged_bytes: u64,
+    bundles: BTreeSet<FileId>,
+    /// The size of `bundles` if they shared no file.
+    unshared_bytes: u64,
+}
+
+impl Occupied {
+    /// Leaves out the `replaced` reviews. Only an open review has a record for its content.
+    fn of(state: &StateMachine, namespace: &str, replaced: &[Entry]) -> Self {
+        let mut occupied = Self::default();
+        for (key, record) in state.records(RecordKind::Plan, Some(namespace)) {
+            let bundled = key.name.strip_suffix(BUNDLE_RECORD_SUFFIX);
+            let Some(id) = bundled.or(key.name.strip_suffix(CONTENT_RECORD_SUFFIX)) else {
+                continue;
+            };
+            if replaced.iter().any(|entry| entry.review.id == id) {
+                continue;
+            }
+            let summary = state.record(RecordKind::Plan, namespace, id);
+            occupied.summary_bytes += summary.map_or(0, |it| it.value.len() as u64);
+            match bundled.and_then(|_| BundleReference::decode(&record.value)) {
+                Some(bundle) => {
+                    occupied.bundles.insert(bundle.id);
+                    occupied.unshared_bytes += bundle.bytes;
+                }
+                None => occupied.logged_bytes += record.value.len() as u64,
+            }
+        }
+        occupied
     }
-    let message = format!(
-        "namespace {namespace} has reached the limit of {MAX_OPEN} open reviews or {} MiB: close \
-         some with `anneal review reject ID`",
-        limit >> 20
-    );
-    Err(status(
-        Code::ResourceExhausted,
-        "too_many_reviews",
-        &message,
-    ))
 }
 
 impl Api {
-    /// Like [`check`], but also checks the namespace's `max-storage` rule.
-    pub(super) async fn check_review_space(&self, entry: &Entry, bytes: u64) -> Result<(), Status> {
+    /// Returns whether the namespace's open reviews stay within `limit` if the review `entry`, of
+    /// `bytes`, is added. A file that several open reviews share counts once. The new review needs
+    /// room for all of its files, because this check precedes storing them.
+    async fn fits(&self, entry: &Entry, bytes: u64, limit: u64) -> Result<bool, Status> {
+        let namespace = entry.review.namespace.clone();
+        let occupied = self
+            .replica
+            .read(|state| Occupied::of(state, &namespace, &entry.with_same_key(state)));
+        let bytes = bytes + occupied.logged_bytes;
+        if occupied.summary_bytes >= MAX_SUMMARY_BYTES {
+            return Ok(false);
+        }
+        if bytes + occupied.unshared_bytes <= limit {
+            return Ok(true);
+        }
+        let measure = move |files: &FileStore| files.review_usage(&namespace, &occupied.bundles);
+        Ok(bytes + self.with_files("measure", measure).await? <= limit)
+    }
+
+    /// Checks that the review `entry`, of `bytes`, fits beside the namespace's open reviews.
+    pub(super) async fn check_review_limit(&self, entry: &Entry, bytes: u64) -> Result<(), Status> {
+        let limit = if self.replica.read(uses_file_store) {
+            MAX_NAMESPACE_BYTES
+        } else if bytes <= MAX_LOGGED_REVIEW_BYTES as u64 {
+            BASIC_NAMESPACE_BYTES
+        } else {
+            let message = format!(
+                "the plan and its inputs exceed the limit of {} MiB for a review at this feature \
+                 level: run `anneal cluster upgrade`, or split the change",
+                MAX_LOGGED_REVIEW_BYTES >> 20
+            );
+            return Err(status(Code::ResourceExhausted, "too_large", &message));
+        };
+        if self.fits(entry, bytes, limit).await? {
+            return Ok(());
+        }
         let namespace = &entry.review.namespace;
-        let total = self.replica.read(|state| check(state, namespace, bytes))?;
+        self.close_stale_reviews_in(namespace).await?;
+        if self.fits(entry, bytes, limit).await? {
+            return Ok(());
+        }
+        let message = format!(
+            "the open reviews of namespace {namespace} have reached the limit of {} MiB, or of {} \
+             MiB for their summaries: close some with `anneal review reject ID`",
+            limit >> 20,
+            MAX_SUMMARY_BYTES >> 20
+        );
+        Err(status(
+            Code::ResourceExhausted,
+            "too_many_reviews",
+            &message,
+        ))
+    }
+
+    /// Like [`Self::check_review_limit`], but also checks the namespace's `max-storage` rule.
+    pub(super) async fn check_review_space(&self, entry: &Entry, bytes: u64) -> Result<(), Status> {
+        self.check_review_limit(entry, bytes).await?;
+        let namespace = &entry.review.namespace;
         let policy = self.replica.read(|state| Policy::of(state, namespace));
-        let is_exempt = total <= BASIC_NAMESPACE_BYTES || entry.review.deletes_stack;
-        if is_exempt || policy.max_storage_bytes.is_none() {
+        if policy.max_storage_bytes.is_none()
+            || entry.review.deletes_stack
+            || self.fits(entry, bytes, BASIC_NAMESPACE_BYTES).await?
+        {
             return Ok(());
         }
         let (meter, replica) = (self.submitter.storage.clone(), self.replica.clone());

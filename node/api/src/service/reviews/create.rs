@@ -5,7 +5,7 @@ use std::{io::Read as _, sync::Arc};
 use anneal_changes::submission::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
 use anneal_plan_summary::history;
 use anneal_proto::v1::{self, ReviewState, plan_document, text_part::Kind};
-use anneal_statemachine::{StateMachine, level::Feature};
+use anneal_statemachine::{StateMachine, access::Role, level::Feature};
 use anneal_telemetry::clock::now_ms;
 use bytes::Bytes;
 use flate2::{Compression, read::GzEncoder};
@@ -13,12 +13,14 @@ use prost::Message as _;
 use tonic::Status;
 
 use super::{
-    invalid_argument, plan,
+    invalid_argument,
+    large_requests::Turn,
+    plan,
     store::{Entry, credentials_version},
 };
 use crate::{
     access::identity::Identity,
-    service::{Api, downstream::hide_readers, reads::begin_read},
+    service::{Api, downstream::hide_readers, reads::begin_read, source_stacks::has_role},
     status::to_status,
 };
 
@@ -28,6 +30,8 @@ const DEFAULT_LIFETIME_MS: u64 = 24 * 60 * 60 * 1000;
 const MAX_LIFETIME_MS: u64 = 7 * DEFAULT_LIFETIME_MS;
 /// Length of a review's id, in hexadecimal digits.
 const ID_DIGITS: usize = 16;
+/// Maximum size of a review's key, in bytes. The name of a Git branch fits.
+const MAX_KEY_BYTES: usize = 255;
 
 /// A computed plan, with the data needed to apply exactly that plan later.
 struct Planned {
@@ -38,6 +42,10 @@ struct Planned {
     record: Vec<u8>,
     /// For a Terraform configuration, the compressed JSON plan, which is not redacted.
     terraform_json_gzip: Vec<u8>,
+    /// `None` if a member of release 0.4.0 or earlier has computed the plan.
+    inputs: Option<v1::PlanInputs>,
+    /// The message of the submission's note, with its secrets masked.
+    message: String,
     stack_id: u64,
     is_destructive: bool,
 }
@@ -55,31 +63,58 @@ impl Api {
         &self,
         planner: &Identity,
         message: v1::CreateReviewRequest,
+        turn: Turn,
     ) -> Result<Entry, Status> {
-        let Draft { entry, content } = self.draft_review(planner, message).await?;
+        let Draft { mut entry, content } = self.draft_review(planner, message, turn).await?;
         if let Some(content) = content {
-            self.insert_review(&entry, content, None).await?;
+            self.insert_review(&mut entry, content, None).await?;
         }
-        Ok(entry)
+        self.check_review_reads(entry).await
+    }
+
+    /// Checks the key of a request. The member that receives the request does so, because a leader of
+    /// an earlier release would ignore the key.
+    pub(super) async fn check_review_key(&self, key: &str) -> Result<(), Status> {
+        if key.is_empty() {
+            return Ok(());
+        }
+        if key.len() > MAX_KEY_BYTES || key.contains(char::is_control) {
+            return Err(invalid_argument(format!(
+                "the key of a review must be a single line of at most {MAX_KEY_BYTES} bytes"
+            )));
+        }
+        begin_read(&self.replica, false).await?;
+        if self.replica.read(StateMachine::feature_level) < Feature::ReviewKeys.since() {
+            return Err(invalid_argument(
+                "--review-key requires a higher cluster feature level: run `anneal cluster \
+                 upgrade` first",
+            ));
+        }
+        Ok(())
     }
 
     pub(super) async fn draft_review(
         &self,
         planner: &Identity,
         message: v1::CreateReviewRequest,
+        turn: Turn,
     ) -> Result<Draft, Status> {
+        let requested_ms = now_ms();
         let lifetime_ms = self.check_review_lifetime(message.lifetime_ms).await?;
         let mut submission = normalize(message.submission.unwrap_or_default());
         let mut received = self.receive_whole(submission.clone()).await?;
+        turn.end();
         restore_omitted_files(&mut submission, &received);
         omit_credentials(&mut submission, &received);
         let header = received.header.clone();
         request_id(&header.request_id).map_err(to_status)?;
         let note = header.note.clone().unwrap_or_default();
         anneal_changes::submission::note::check(&note).map_err(to_status)?;
-        let entries = self
-            .replica
-            .read(|state| Entry::list(state, Some(&header.namespace)));
+        let entries = self.replica.read(|state| {
+            Entry::select(state, Some(&header.namespace), |_, it| {
+                it.stack() == header.name
+            })
+        });
         let is_same = |it: &Entry| {
             it.stored.last_request_id == header.request_id && it.stored.planner == planner.key
         };
@@ -108,6 +143,8 @@ impl Api {
             mut plan,
             record,
             terraform_json_gzip,
+            inputs,
+            message: masked_message,
             stack_id,
             is_destructive,
         } = self.plan_for_review(received).await?;
@@ -132,7 +169,8 @@ impl Api {
                 changes: summary.changes,
                 namespace: header.namespace,
                 stack: header.name,
-                message: note.message,
+                key: message.key,
+                message: masked_message,
                 commit: note.commit,
                 branch: note.branch,
                 ..Default::default()
@@ -145,6 +183,9 @@ impl Api {
                 credentials_version,
                 recorded_plan: recorded.encode_to_vec().into(),
                 last_request_id: header.request_id,
+                inputs,
+                requester: planner.credential.as_deref().cloned(),
+                requested_ms,
                 ..Default::default()
             },
             version: 0,
@@ -187,6 +228,7 @@ impl Api {
             ));
         }
         received.header.is_for_viewers = true;
+        received.header.returns_inputs = true;
         if let Some(configuration) = &mut received.header.configuration {
             configuration.push_extra_documents(plan_document::Kind::ShowJson);
         }
@@ -198,6 +240,12 @@ impl Api {
         let record = plan::document(&items, plan_document::Kind::Record);
         let json = plan::document(&items, plan_document::Kind::ShowJson);
         let terraform_json_gzip = compress(json).await?;
+        let inputs = plan::document(&items, plan_document::Kind::Inputs);
+        let mut inputs = v1::PlanInputs::decode(&*inputs)
+            .map_err(|error| Status::internal(format!("cannot read the plan's inputs: {error}")))?;
+        for read in &mut inputs.reads {
+            read.reads_secrets = has_role(&header, Role::Operator, &read.namespace);
+        }
         let mut plan = plan::collect(redactor.plan(items));
         // Whoever may view this namespace can read the review.
         (plan.summary.iter_mut())
@@ -205,7 +253,13 @@ impl Api {
         plan.has_backend_precondition = plan::has_backend_precondition(&header);
         plan.settings = plan::settings(&header);
         plan.settings.iter_mut().for_each(|it| redactor.text(it));
+        // The plan masks its own secrets, but the author may have copied one into the message.
+        redactor.load_planned_parameters(&std::mem::take(&mut inputs.parameters));
+        let mut message = header.note.clone().unwrap_or_default().message;
+        redactor.text(&mut message);
         Ok(Planned {
+            inputs: inputs.is_reported.then_some(inputs),
+            message,
             is_destructive: plan::is_destructive(&header, &plan)
                 || plan::weakens_stack(&header, stack.as_ref()),
             plan,
@@ -238,6 +292,7 @@ fn normalize(mut submission: v1::SubmitWhole) -> v1::SubmitWhole {
     let header = submission.header.get_or_insert_default();
     (header.plan_id, header.in_full) = (None, false);
     header.reports_progress = false;
+    header.returns_inputs = false;
     if let Some(configuration) = &mut header.configuration {
         (configuration.color, configuration.terraform_json) = (false, false);
         configuration.extra_documents.clear();

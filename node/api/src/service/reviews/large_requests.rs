@@ -1,9 +1,10 @@
 //! Bounds the memory of large requests. A review arrives as a single message, which the member
-//! holds in memory before it knows the namespace to charge.
+//! holds in memory before it knows the namespace to charge. The request's turn ends once the member's
+//! memory pool covers the request, so a slow plan delays no other upload.
 
 use std::{
     pin::Pin,
-    sync::{Arc, OnceLock},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, ready},
 };
 
@@ -22,6 +23,25 @@ use tonic::{
 const LARGE_BYTES: usize = 16 << 20;
 /// Number of large requests that a member handles at a time. Further uploads pause.
 const MAX_LARGE_REQUESTS: usize = 2;
+
+/// A request's turn, which the request has among its extensions. Clones share the turn.
+#[derive(Clone, Default)]
+pub(super) struct Turn(Arc<Mutex<Option<OwnedSemaphorePermit>>>);
+
+impl Turn {
+    pub(super) fn is_held(&self) -> bool {
+        self.permit().is_some()
+    }
+
+    /// Lets the next large request in.
+    pub(super) fn end(&self) {
+        *self.permit() = None;
+    }
+
+    fn permit(&self) -> MutexGuard<'_, Option<OwnedSemaphorePermit>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
 
 /// A gRPC service whose large requests take turns.
 #[derive(Clone)]
@@ -53,14 +73,15 @@ where
         self.inner.poll_ready(context)
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let turn = Arc::new(OnceLock::new());
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        let turn = Turn::default();
+        request.extensions_mut().insert(turn.clone());
         let response = self.inner.call(request.map(|body| {
             Body::new(CountedBody {
                 body,
                 bytes: 0,
                 turns: PollSemaphore::new(Arc::clone(&self.turns)),
-                turn: Arc::clone(&turn),
+                turn: turn.clone(),
             })
         }));
         Box::pin(async move {
@@ -75,7 +96,7 @@ struct CountedBody {
     body: Body,
     bytes: usize,
     turns: PollSemaphore,
-    turn: Arc<OnceLock<Option<OwnedSemaphorePermit>>>,
+    turn: Turn,
 }
 
 impl HttpBody for CountedBody {
@@ -86,9 +107,9 @@ impl HttpBody for CountedBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        if self.bytes > LARGE_BYTES && self.turn.get().is_none() {
+        if self.bytes > LARGE_BYTES && !self.turn.is_held() {
             let permit = ready!(self.turns.poll_acquire(context));
-            self.turn.get_or_init(|| permit);
+            *self.turn.permit() = permit;
         }
         let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
         let data = frame.as_ref().and_then(|it| it.as_ref().ok()?.data_ref());

@@ -4,17 +4,25 @@
 //! review submits those stored bytes, so a client cannot substitute another change.
 
 mod apply;
+pub(super) mod background;
 mod capacity;
 mod create;
 mod gate;
+mod insert;
 mod large_requests;
-pub(super) mod out_of_date;
+mod out_of_date;
+mod outline;
 mod plan;
 mod planner_role;
 mod request_record;
+mod secret_outputs;
+mod source_reads;
 mod stack_fields;
 mod store;
+mod sweeper;
 mod terraform_json;
+
+use std::collections::HashMap;
 
 use anneal_changes::submission::bundle::{self, Parts};
 use anneal_changes::submission::{SubmitError, namespace, request_id};
@@ -24,10 +32,15 @@ use anneal_proto::v1::{
     reviews_server::{Reviews, ReviewsServer},
 };
 use anneal_statemachine::access::Role;
+use prost::Message as _;
 use tonic::{Code, Request, Response, Status};
 
 pub(super) use self::gate::Unplanned;
-use self::{large_requests::LargeRequestLimit, store::Entry};
+pub(crate) use self::insert::Insertions;
+use self::{
+    large_requests::{LargeRequestLimit, Turn},
+    store::Entry,
+};
 use super::{
     Api,
     forward::{CallRoute, on_leader, route_call},
@@ -37,6 +50,7 @@ use crate::{
     access::{
         identity::Identity,
         permit::{self, Permit, authorize, permission_denied},
+        stored_credential::grant_to_proto,
     },
     status::{status, to_status},
 };
@@ -59,7 +73,19 @@ impl Reviews for Api {
         let submission = request.get_mut().submission.get_or_insert_default();
         self.authorize_header(&permit, submission.header.get_or_insert_default())
             .await?;
+        self.check_review_key(&request.get_ref().key).await?;
+        let turn = request
+            .extensions_mut()
+            .remove::<Turn>()
+            .unwrap_or_default();
         if let CallRoute::Forward(leader) = route_call(&self.replica, request.metadata()).await? {
+            // This member keeps the message until the leader has planned.
+            let memory = self.submitter.memory.claim();
+            if turn.is_held() {
+                let bytes = request.get_ref().encoded_len();
+                memory.reserve_additional(bytes).await.map_err(to_status)?;
+                turn.end();
+            }
             let send = |channel, request| async move {
                 let mut client = ReviewsClient::new(channel).max_decoding_message_size(usize::MAX);
                 client.create(request).await
@@ -68,7 +94,9 @@ impl Reviews for Api {
                 .forward_without_timeout(request.into_inner(), send)
                 .await;
         }
-        let entry = self.create_review(&planner, request.into_inner()).await?;
+        let entry = self
+            .create_review(&planner, request.into_inner(), turn)
+            .await?;
         let details = self.review_details(entry, &planner, false).await?;
         Ok(Response::new(details))
     }
@@ -82,9 +110,12 @@ impl Reviews for Api {
         let namespace = namespace(&message.namespace).map_err(to_status)?;
         let namespace = (!message.all_namespaces).then_some(namespace);
         begin_read(&self.replica, false).await?;
-        let entries = self.replica.read(|state| Entry::list(state, namespace));
-        let reviews = entries.into_iter().map(|it| it.review);
-        let reviews = reviews.filter(|it| permit.covers(&it.namespace)).collect();
+        let entries = self
+            .replica
+            .read(|state| Entry::select(state, namespace, |key, _| permit.covers(&key.namespace)));
+        let mut entries = self.check_reads(entries).await?;
+        self.mask_older_messages(&mut entries);
+        let reviews = entries.into_iter().map(|it| it.review).collect();
         Ok(Response::new(v1::ListReviewsReply { reviews }))
     }
 
@@ -97,6 +128,10 @@ impl Reviews for Api {
         permit::check(&mut request)?;
         let message = request.get_ref().clone();
         let entry = self.find_review(&message.namespace, &message.id).await?;
+        if message.terraform_json && entry.is_open() {
+            let grants = Vec::from_iter(caller.grants.iter().map(grant_to_proto));
+            self.require_secret_roles(&entry, &grants, "reading its JSON plan")?;
+        }
         if message.terraform_json
             && entry.stored.is_json_partial
             && let CallRoute::Forward(leader) =
@@ -190,9 +225,22 @@ impl Reviews for Api {
 }
 
 impl Api {
+    /// Masks the messages that release 0.4.0 or earlier has stored as they were given.
+    fn mask_older_messages(&self, entries: &mut [Entry]) {
+        let mut redactors = HashMap::new();
+        for Entry { review, stored, .. } in entries {
+            if stored.inputs.is_none() && !review.message.is_empty() {
+                let redactor = redactors
+                    .entry((review.namespace.clone(), review.stack.clone()))
+                    .or_insert_with(|| self.note_redactor(&review.namespace, &review.stack));
+                redactor.text(&mut review.message);
+            }
+        }
+    }
+
     async fn review_details(
         &self,
-        entry: Entry,
+        mut entry: Entry,
         caller: &Identity,
         show_secrets: bool,
     ) -> Result<v1::ReviewDetails, Status> {
@@ -203,6 +251,7 @@ impl Api {
         };
         let content = self.review_content(&entry, parts).await?;
         let content = content.unwrap_or_default();
+        self.mask_older_messages(std::slice::from_mut(&mut entry));
         let submission = content.submission.filter(|_| show_secrets);
         let header = submission.as_ref().and_then(|whole| whole.header.as_ref());
         let header = header.filter(|header| plan::has_backend_precondition(header));
@@ -238,10 +287,15 @@ impl Api {
         if entry.stored.last_request_id != message.request_id {
             let state = decision(&mut entry)?;
             entry.review.set_state(state);
-            comment.clone_into(&mut entry.review.comment);
+            let review = &mut entry.review;
+            comment.clone_into(&mut review.comment);
+            if !comment.is_empty() {
+                (self.note_redactor(&review.namespace, &review.stack)).text(&mut review.comment);
+            }
             entry.stored.last_request_id = message.request_id;
             self.update_review(&mut entry, Some(action)).await?;
         }
+        self.mask_older_messages(std::slice::from_mut(&mut entry));
         Ok(Response::new(entry.review))
     }
 }
@@ -336,22 +390,15 @@ fn wrong_state(entry: &Entry) -> Status {
             format!("review {id} has expired"),
             renewal(),
         ),
-        ReviewState::Stale if entry.is_from_cluster() => (
-            "plan_stale",
-            format!(
-                "review {id} is stale, because the stack, its credentials or the outputs that it \
-                 reads have changed since the plan"
-            ),
-            renewal(),
-        ),
-        ReviewState::Stale | ReviewState::Unspecified => (
-            "plan_stale",
-            format!(
-                "review {id} is stale, because the stack or its credentials have changed since \
-                 the plan"
-            ),
-            again(),
-        ),
+        ReviewState::Stale | ReviewState::Unspecified => {
+            // Release 0.4.0 stored no reason.
+            let reason = match &*review.stale_reason {
+                "" => "one of its inputs has changed",
+                reason => reason,
+            };
+            let state = format!("review {id} is stale, because {reason}");
+            ("plan_stale", state, renewal())
+        }
     };
     let message = format!("{state}: {advice}");
     status(Code::FailedPrecondition, code, &message)

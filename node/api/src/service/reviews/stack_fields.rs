@@ -9,12 +9,18 @@ use super::{request_record::RequestRecord, store::Entry};
 use crate::service::Api;
 
 impl Api {
-    /// Sets `open_review` and `review_problem`, after `out_of_date` has been set. Reads the reviews
-    /// of each namespace once.
+    /// Sets `open_review` and `review_problem`, after `out_of_date` has been set. Decodes only the
+    /// open reviews of `stacks`.
     pub(in crate::service) fn add_review_fields(&self, stacks: &mut [v1::Stack]) {
         let mut newest = HashMap::new();
-        for namespace in BTreeSet::from_iter(stacks.iter().map(|it| &it.namespace)) {
-            let entries = (self.replica).read(|state| Entry::list(state, Some(namespace)));
+        let names = BTreeSet::from_iter(stacks.iter().map(|it| (&*it.namespace, &*it.name)));
+        for namespace in BTreeSet::from_iter(names.iter().map(|(namespace, _)| *namespace)) {
+            let mut entries = self.replica.read(|state| {
+                Entry::select(state, Some(namespace), |_, outline| {
+                    outline.is_stored_open() && names.contains(&(namespace, outline.stack()))
+                })
+            });
+            self.mark_stale_readers(&mut entries);
             for entry in entries.into_iter().filter(Entry::is_open) {
                 let name = (entry.review.namespace, entry.review.stack);
                 newest.entry(name).or_insert(entry.review.id);

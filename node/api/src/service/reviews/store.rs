@@ -12,8 +12,7 @@ use anneal_proto::v1::{self, ReviewState};
 use anneal_resource::credentials;
 use anneal_statemachine::{
     StateMachine,
-    command::CommandKind,
-    id::{RequestId, StackId},
+    id::StackId,
     record::{Record, RecordAudit, RecordKey, RecordKind, RecordWrite},
     view::StackView,
 };
@@ -28,21 +27,21 @@ use tonic::{Code, Status};
 
 use super::{
     bundle::{self, Parts},
-    capacity::{self, uses_file_store},
+    outline::{self, Outline},
     request_record::RequestRecord,
 };
 use crate::{
-    service::{Api, reads::begin_read},
+    service::{Api, reads::begin_read, record_writes::conflict},
     status::{status, to_status},
 };
 
-/// Number of closed reviews that a namespace retains. The audit log has the older decisions.
-const MAX_CLOSED: usize = 100;
+/// The end of the name of a plan record whose value is a `StoredReviewContent`.
+pub(super) const CONTENT_RECORD_SUFFIX: &str = "/content";
 
 /// A snapshot of a stored review, with the record version that a later write must match.
 pub(super) struct Entry {
     /// The review, with its state updated if it has expired or its stack has changed since
-    /// planning.
+    /// planning. [`Api::check_reads`] adds the changes of other stacks.
     pub(super) review: v1::Review,
     /// The rest of the stored record. `stored.review` is always `None`, because its value was moved
     /// to `self.review`.
@@ -64,12 +63,16 @@ impl Entry {
         Self::decode(state, id, state.record(RecordKind::Plan, namespace, id)?)
     }
 
-    /// Returns the reviews of one or all namespaces, newest first.
-    pub(super) fn list(state: &StateMachine, namespace: Option<&str>) -> Vec<Self> {
-        let records = state.records(RecordKind::Plan, namespace);
-        let entries = records.filter_map(|(key, record)| Self::decode(state, &key.name, record));
+    /// Returns the reviews of one or all namespaces that `is_wanted` accepts, newest first.
+    pub(super) fn select(
+        state: &StateMachine,
+        namespace: Option<&str>,
+        is_wanted: impl Fn(&RecordKey, &Outline) -> bool,
+    ) -> Vec<Self> {
+        let wanted = Outline::all(state, namespace).filter(|(key, _, it)| is_wanted(key, it));
+        let entries = wanted.filter_map(|(key, record, _)| Self::decode(state, &key.name, record));
         let mut entries: Vec<Self> = entries.collect();
-        entries.sort_by_key(|it| std::cmp::Reverse(it.review.created_ms));
+        entries.sort_by_cached_key(|it| std::cmp::Reverse(it.review.created_ms));
         entries
     }
 
@@ -79,19 +82,6 @@ impl Entry {
         }
         let mut stored = v1::StoredReview::decode(record.value.clone()).ok()?;
         let review = stored.review.take()?;
-        let stack = state.stack_named(&review.namespace, &review.stack);
-        let has_base = match stack.and_then(|id| state.stack(id)) {
-            Some(StackView { id, row, .. }) => {
-                id.0 == stored.stack_id
-                    && has_only_idled(stored.base_revision, row.revision.0, row.idle_revisions)
-            }
-            None => (stored.stack_id, stored.base_revision) == (0, 0),
-        };
-        // A changed secret is not checked here. If it feeds the plan's values, the plan that the
-        // apply computes differs from the reviewed plan.
-        let identity = credentials::last_identity_change(state, &review.namespace);
-        let has_moved =
-            !has_base || identity.is_some_and(|change| change.version > stored.credentials_version);
         let mut entry = Self {
             review,
             stored,
@@ -99,10 +89,49 @@ impl Entry {
         };
         if entry.is_open() && entry.review.expires_ms <= now_ms() {
             entry.review.set_state(ReviewState::Expired);
-        } else if entry.is_waiting() && has_moved {
-            entry.review.set_state(ReviewState::Stale);
+        } else if entry.is_waiting()
+            && let Some(reason) = entry.own_change(state)
+        {
+            entry.mark_stale(reason);
         }
         Some(entry)
+    }
+
+    /// Describes how the review's stack or namespace has changed since the plan, if it has.
+    fn own_change(&self, state: &StateMachine) -> Option<String> {
+        let v1::Review {
+            namespace, stack, ..
+        } = &self.review;
+        let stored = &self.stored;
+        let current = state.stack_named(namespace, stack);
+        let has_base = match current.and_then(|id| state.stack(id)) {
+            Some(StackView { id, row, .. }) => {
+                id.0 == stored.stack_id
+                    && has_only_idled(stored.base_revision, row.revision.0, row.idle_revisions)
+            }
+            None => (stored.stack_id, stored.base_revision) == (0, 0),
+        };
+        if !has_base {
+            return Some(format!("stack {namespace}/{stack} has changed"));
+        }
+        // A changed secret is not checked here. If it feeds the plan's values, the plan that the
+        // apply computes differs from the reviewed plan.
+        let identity = credentials::last_identity_change(state, namespace)?;
+        (identity.version > stored.credentials_version)
+            .then(|| format!("the Unix user or host access of namespace {namespace} has changed"))
+    }
+
+    /// Makes an open review stale. A closed review keeps its state and its reason.
+    pub(super) fn mark_stale(&mut self, reason: String) {
+        if self.is_open() {
+            self.review.set_state(ReviewState::Stale);
+            self.review.stale_reason = reason;
+        }
+    }
+
+    /// Returns what the plan has read from other stacks, as far as that is known.
+    pub(super) fn reads(&self) -> &[v1::SourceRead] {
+        self.stored.inputs.as_ref().map_or(&[], |it| &it.reads)
     }
 
     pub(super) fn is_waiting(&self) -> bool {
@@ -113,7 +142,7 @@ impl Entry {
     }
 
     pub(super) fn is_open(&self) -> bool {
-        self.is_waiting() || self.review.state() == ReviewState::Applying
+        outline::is_open(self.review.state())
     }
 
     /// Returns whether the cluster has requested the review, because the stack was out of date.
@@ -123,7 +152,7 @@ impl Entry {
 
     /// Returns whether this is the cluster's last request for a stack that is still out of date.
     /// Without such a review, the cluster would forget a rejection.
-    fn is_last_request(&self, state: &StateMachine) -> bool {
+    pub(super) fn is_last_request(&self, state: &StateMachine) -> bool {
         let stack = StackId(self.stored.stack_id);
         let record = RequestRecord::find(state, &self.review.namespace, stack);
         record.request.is_some_and(|it| it.id == self.review.id)
@@ -139,8 +168,8 @@ impl Entry {
 
     /// Returns the keys of the record that holds the plan and inputs, and of the record that names
     /// their bundle. An open review has one of the two records.
-    fn content_keys(&self) -> [RecordKey; 2] {
-        ["/content", BUNDLE_RECORD_SUFFIX].map(|suffix| {
+    pub(super) fn content_keys(&self) -> [RecordKey; 2] {
+        [CONTENT_RECORD_SUFFIX, BUNDLE_RECORD_SUFFIX].map(|suffix| {
             let name = format!("{}{suffix}", self.review.id).into();
             RecordKey { name, ..self.key() }
         })
@@ -154,22 +183,23 @@ impl Entry {
         }
     }
 
-    /// Returns the size of the plan and inputs.
-    pub(super) fn content_bytes(&self, state: &StateMachine) -> u64 {
-        match self.content(state) {
-            Some(Content::Logged(value)) => value.len() as u64,
-            Some(Content::Bundle(bundle)) => bundle.bytes,
-            None => 0,
-        }
+    /// Returns the writes that remove all records of the review.
+    pub(super) fn deletions(&self) -> Vec<RecordWrite> {
+        let keys = self.content_keys().into_iter().chain([self.key()]);
+        keys.map(deletion).collect()
     }
 
     /// Returns the writes needed to persist this review. For a closed review, includes the deletion
     /// of the separate record that holds the plan and inputs.
-    fn writes(&self) -> Vec<RecordWrite> {
-        let stored = v1::StoredReview {
+    pub(super) fn writes(&self) -> Vec<RecordWrite> {
+        let mut stored = v1::StoredReview {
             review: Some(self.review.clone()),
             ..self.stored.clone()
         };
+        if !self.is_open() {
+            stored.requester = None;
+            stored.inputs.iter_mut().for_each(|it| it.reads.clear());
+        }
         let mut writes = vec![RecordWrite {
             key: self.key(),
             value: Some(stored.encode_to_vec().into()),
@@ -181,7 +211,7 @@ impl Entry {
         writes
     }
 
-    fn audit(&self, action: &str) -> RecordAudit {
+    pub(super) fn audit(&self, action: &str) -> RecordAudit {
         let review = &self.review;
         let mut target = format!("review {}, planned by {}", review.id, review.planned_by);
         if !review.approved_by.is_empty() {
@@ -210,33 +240,19 @@ fn deletion(key: RecordKey) -> RecordWrite {
     }
 }
 
-/// Returns the writes that close stale and expired reviews, and delete the oldest closed reviews.
-fn cleanup(state: &StateMachine, namespace: &str) -> Vec<RecordWrite> {
-    let entries = Entry::list(state, Some(namespace));
-    let mut writes = Vec::new();
-    for (position, entry) in entries.iter().filter(|it| !it.is_open()).enumerate() {
-        if position >= MAX_CLOSED && !entry.is_last_request(state) {
-            writes.push(deletion(entry.key()));
-            writes.extend(entry.content_keys().map(deletion));
-        } else if entry.content(state).is_some() {
-            writes.extend(entry.writes());
-        }
-    }
-    writes
-}
-
 impl Api {
     pub(super) async fn find_review(&self, namespace: &str, id: &str) -> Result<Entry, Status> {
         let namespace = anneal_changes::submission::namespace(namespace).map_err(to_status)?;
         begin_read(&self.replica, false).await?;
         let entry = self.replica.read(|state| Entry::find(state, namespace, id));
-        entry.ok_or_else(|| {
+        let entry = entry.ok_or_else(|| {
             let message = format!(
                 "namespace {namespace} has no review {id:?}: run `anneal review list \
                  --all-namespaces`"
             );
             status(Code::NotFound, "review_not_found", &message)
-        })
+        })?;
+        self.check_review_reads(entry).await
     }
 
     /// Returns the plan and the inputs of a review, or `None` if the review is closed.
@@ -256,47 +272,8 @@ impl Api {
         }
     }
 
-    /// Stores a new review, together with the write of its [`RequestRecord`] if it has one.
-    pub(super) async fn insert_review(
-        &self,
-        entry: &Entry,
-        mut content: v1::StoredReviewContent,
-        request: Option<RecordWrite>,
-    ) -> Result<(), Status> {
-        let namespace = &entry.review.namespace;
-        let [content_key, bundle_key] = entry.content_keys();
-        let (key, value, bytes) = if self.replica.read(uses_file_store) {
-            let bytes = content.encoded_len() as u64;
-            self.check_review_space(entry, bytes).await?;
-            let write = move |files: &FileStore| bundle::write(files, content);
-            let stored = self.with_files("store", write).await?;
-            (bundle_key, stored.encode(), stored.bytes)
-        } else {
-            // A review that fits only without its JSON form can still be read as text, and applied.
-            if content.encoded_len() > capacity::MAX_LOGGED_REVIEW_BYTES {
-                content.terraform_json_gzip.clear();
-            }
-            let value = Bytes::from(content.encode_to_vec());
-            (content_key, value.clone(), value.len() as u64)
-        };
-        let _turn = self.review_insertions.lock().await;
-        self.clean_up_reviews(namespace).await;
-        self.replica
-            .read(|state| capacity::check(state, namespace, bytes))?;
-        let mut writes = entry.writes();
-        writes.extend(request);
-        writes.push(RecordWrite {
-            key,
-            value: Some(value),
-            expected_version: None,
-        });
-        self.write_reviews(writes, Some(entry.audit("request_review")))
-            .await
-            .map(drop)
-    }
-
     /// Runs `work` on a blocking thread. `verb` describes the work in an error message.
-    async fn with_files<T: Send + 'static>(
+    pub(super) async fn with_files<T: Send + 'static>(
         &self,
         verb: &str,
         work: impl FnOnce(&FileStore) -> io::Result<T> + Send + 'static,
@@ -325,30 +302,12 @@ impl Api {
         Ok(())
     }
 
-    /// Closes stale and expired reviews, and deletes their stored plans and inputs. A failure is
-    /// only logged, because the next call repeats the cleanup.
-    pub(super) async fn clean_up_reviews(&self, namespace: &str) {
-        let writes = self.replica.read(|state| cleanup(state, namespace));
-        if !writes.is_empty()
-            && let Err(error) = self.write_reviews(writes, None).await
-        {
-            anneal_telemetry::warn!(%namespace, %error, "cannot clean up closed reviews");
-        }
-    }
-
     pub(super) async fn write_reviews(
         &self,
         writes: Vec<RecordWrite>,
         audit: Option<RecordAudit>,
     ) -> Result<u64, Status> {
-        // Generate a request id, because only log entries with a request id are audited. Client
-        // retries are detected separately, through the request ids stored in the review's record.
-        let request = Some(RequestId(*uuid::Uuid::now_v7().as_bytes()));
-        let reply = self.commit(CommandKind::WriteRecords {
-            request,
-            writes,
-            audit,
-        });
-        Ok(reply.await?.into_inner().index)
+        let index = self.try_write_records(writes, audit).await?;
+        index.ok_or_else(conflict)
     }
 }

@@ -147,6 +147,12 @@ fn usage_counts_each_file_of_the_namespace_once() {
     assert_eq!(usage(), [8, 7, 0]);
     fixture.refer_to(&[("web", first)]);
     assert_eq!(usage(), [7, 0, 0]);
+    let of_reviews = |bundles: &[FileId]| {
+        let bundles = bundles.iter().copied().collect();
+        store.review_usage("web", &bundles).unwrap()
+    };
+    assert_eq!(of_reviews(&[first, second]), 8);
+    assert_eq!(of_reviews(&[second]), 7);
 }
 
 #[test]

@@ -2,11 +2,12 @@
 //! and records what was read.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anneal_changes::configuration::ConfigurationRequest;
+use anneal_changes::inputs;
 use anneal_changes::submission::SourceSelector;
 use anneal_definition::source_stack::{
     BACKEND, OutputValue, SourceOutput, SourceStack, hidden, is_record,
@@ -39,6 +40,8 @@ pub(crate) struct SourceStacks<'a> {
     root: &'a str,
     /// The stacks read so far, keyed by `NAMESPACE/STACK` or by backend identity.
     read: RefCell<BTreeMap<String, SourceStack>>,
+    /// The keys of `read` for which a destroy uses the outputs that the last apply saved.
+    saved: RefCell<BTreeSet<String>>,
     /// The states read from backends, keyed by a digest of their settings. Never stored, because
     /// nothing tracks their changes.
     states: RefCell<BTreeMap<String, SourceStack>>,
@@ -62,6 +65,7 @@ impl<'a> SourceStacks<'a> {
             config,
             root,
             read: RefCell::default(),
+            saved: RefCell::default(),
             states: RefCell::default(),
             needed: RefCell::default(),
             missing: RefCell::default(),
@@ -200,7 +204,10 @@ impl<'a> SourceStacks<'a> {
         let found = found.map(|found| found.map(|source| self.without_failed_additions(source)));
         let stack = self.request.stack.filter(|_| self.configuration.destroy);
         match stack.and_then(|it| SourceStack::load(reference, &it.parameters)) {
-            Some(recorded) => Ok(found.ok().flatten().or(Some(recorded))),
+            Some(recorded) => Ok(found.ok().flatten().or_else(|| {
+                self.saved.borrow_mut().insert(reference.to_owned());
+                Some(recorded)
+            })),
             None => found,
         }
     }
@@ -361,6 +368,27 @@ impl<'a> SourceStacks<'a> {
             Some(reviewed) => reviewed.to_vec(),
             None => digest(&self.needed.borrow()),
         }
+    }
+
+    /// Returns the document that lists the outputs read from stacks, if the request asks for it. An
+    /// output counts as needed if [`Self::digest`] covers it.
+    pub(crate) fn reads_document(&self) -> Option<(v1::plan_document::Kind, Vec<u8>)> {
+        if !self.request.header.returns_inputs {
+            return None;
+        }
+        let needed = self.needed.borrow();
+        let mut reads = Vec::new();
+        for (reference, source) in self.read.borrow().iter() {
+            if self.saved.borrow().contains(reference) {
+                continue;
+            }
+            let usage = needed.get(reference).filter(|usage| !usage.is_whole);
+            reads.push(v1::SourceRead {
+                is_optional: self.configuration.destroy,
+                ..inputs::describe_read(source, usage.map(|usage| &usage.names))
+            });
+        }
+        Some(inputs::reads_document(reads))
     }
 
     /// Saves this stack's backend identity, and the outputs read from other stacks, in the new

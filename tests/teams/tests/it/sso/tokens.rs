@@ -199,3 +199,49 @@ async fn config_check_reports_the_line_of_a_mistake() {
         assert_fails(&check(&valid.replace(old, new)), reason);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn standing_read_ends_when_the_rules_no_longer_give_its_role() {
+    let issuer = FakeIssuer::start().await;
+    let rule = |group| {
+        format!("[[issuer.rule]]\nclaims = {{ groups = '{group}' }}\nroles = ['viewer/shared']\n")
+    };
+    let mut fixture = Fixture::start(1, false, &(issuer.config("corp") + &rule("staff")));
+    let write = |name: &str, text: &str| fs::write(fixture.home.path().join(name), text).unwrap();
+    let version = "heat_template_version: 2021-04-16\n";
+    let net = "parameters: {zone: {type: string}}\noutputs: {zone: {value: {get_param: zone}}}";
+    let dns = "resources: {net: {type: OS::Heat::Stack, external_id: shared/net}}
+outputs: {zone: {value: {get_attr: [net, outputs, zone]}}}";
+    write("net.yaml", &format!("{version}{net}"));
+    write("dns.yaml", &format!("{version}{dns}"));
+    let admin = fixture.cli(0, &[]);
+    let set_zone = |zone| {
+        admin.ok(&[
+            "apply",
+            "net.yaml",
+            "--yes",
+            "--namespace=shared",
+            "-p",
+            zone,
+        ])
+    };
+    let wait_for = |field: &str, text: &str| {
+        eventually(field, TEST_TIMEOUT, || {
+            let stack = admin.json(&["stack", "show", "dns"])?;
+            let is_shown = stack[field].as_str().is_some_and(|it| it.contains(text));
+            is_shown.then_some(()).ok_or(stack.to_string())
+        });
+    };
+    set_zone("zone=a");
+    let user = fixture.cli(0, &[("ANNEAL_TOKEN", &issuer.token(json!({})))]);
+    user.ok(&["apply", "dns.yaml", "--yes", "--when-out-of-date=review"]);
+    set_zone("zone=b");
+    wait_for("open_review", "");
+
+    write("oidc.toml", &(issuer.config("corp") + &rule("auditors")));
+    let member = &mut fixture.cluster.members[0];
+    member.kill();
+    member.restart();
+    member.wait_until_serving();
+    wait_for("review_problem", "no longer has the viewer role");
+}

@@ -11,13 +11,13 @@ mod scheduler;
 
 use std::time::Duration;
 
-use anneal_proto::v1::{self, ReviewState};
+use anneal_proto::v1;
 use anneal_statemachine::{StateMachine, id::StackId, level::Feature};
 use anneal_telemetry::clock::now_ms;
 use tokio::{task::spawn_blocking, time::Instant};
 use tonic::Status;
 
-pub(in crate::service) use self::scheduler::run;
+pub(super) use self::scheduler::run;
 use self::{
     decision::{Decision, LastRequest, decide},
     observe::{Inputs, Observation},
@@ -106,13 +106,20 @@ impl Api {
             state: review.as_ref().map(|it| it.review.state()),
         });
         match (decide(observation.need(), last), observation, review) {
-            (Decision::Close, _, Some(mut entry)) => {
-                entry.review.set_state(ReviewState::Stale);
+            (Decision::Close, observation, Some(mut entry)) => {
+                // A changed output is the more precise reason, and is kept.
+                entry = self.check_review_reads(entry).await?;
+                let reason = match observation {
+                    Observation::OutOfDate(reader) => reader.refusal,
+                    Observation::Current | Observation::Applying => None,
+                };
+                entry.mark_stale(reason.unwrap_or_else(|| {
+                    "the change that led the cluster to request it no longer stands".to_owned()
+                }));
                 self.update_review(&mut entry, None).await?;
             }
             (Decision::Forget, ..) => {
                 self.write_reviews(vec![record.replace(None)], None).await?;
-                self.clean_up_reviews(namespace).await;
                 *attempts = None;
             }
             (Decision::Request, Observation::OutOfDate(reader), _) => {

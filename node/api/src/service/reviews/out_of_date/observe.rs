@@ -16,7 +16,7 @@ use anneal_statemachine::{
 use serde_json::json;
 
 use super::decision::{Cause, Need};
-use crate::service::{Api, reviews::store::credentials_version};
+use crate::service::{Api, reviews::store::credentials_version, standing_reads::needed_role};
 
 /// The context of the digest in a [`Cause`]. Changing it would replace all open reviews.
 const CAUSE_CONTEXT: &str = "anneal review cause 1";
@@ -41,6 +41,8 @@ pub(super) struct OutOfDate {
     /// Submits the reader's stored source.
     pub(super) header: v1::SubmitHeader,
     pub(super) sources: Vec<v1::ChangedSource>,
+    /// Why the cluster may not plan the reader, if a standing read has ended.
+    pub(super) refusal: Option<String>,
     pub(super) inputs: Inputs,
 }
 
@@ -97,14 +99,7 @@ fn grants(namespace: &str, sources: &[SourceStack]) -> Vec<v1::Grant> {
         role: role.as_str().to_owned(),
         namespace: Some(namespace.to_owned()),
     };
-    let of_source = |source: &SourceStack| {
-        let mut outputs = source.outputs().values();
-        if outputs.any(|it| matches!(it, SourceOutput::Known(it) if it.is_sensitive)) {
-            grant(Role::Operator, &source.namespace)
-        } else {
-            grant(Role::Viewer, &source.namespace)
-        }
-    };
+    let of_source = |source: &SourceStack| grant(needed_role(source), &source.namespace);
     let own = std::iter::once(grant(Role::Operator, namespace));
     own.chain(sources.iter().map(of_source)).collect()
 }
@@ -135,7 +130,13 @@ impl Api {
         };
         header.grants = grants(&header.namespace, &records);
         let sources = self.changed_sources(id);
-        let cause = self.cause(&header, &records, &sources);
+        let lapsed = self.lapsed_read(id, &records);
+        let refusal = lapsed.map(|(source, lapse)| lapse.explain(&header.name, &source));
+        // The refusal takes the place of the outputs, which closes an open review.
+        let cause = match &refusal {
+            Some(refusal) => Cause(blake3::derive_key(CAUSE_CONTEXT, refusal.as_bytes())),
+            None => self.cause(&header, &records, &sources),
+        };
         // The reads above are consistent only if no change has started in the meantime.
         if settled().as_ref() != Some(&revisions) {
             return Ok(Observation::Applying);
@@ -146,6 +147,7 @@ impl Api {
         Ok(Observation::OutOfDate(Box::new(OutOfDate {
             header,
             sources,
+            refusal,
             inputs: Inputs {
                 cause,
                 revisions,

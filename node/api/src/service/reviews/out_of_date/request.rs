@@ -13,7 +13,7 @@ use crate::{
     access::identity::Identity,
     service::{
         Api,
-        reviews::{create::Draft, request_record::RequestRecord},
+        reviews::{create::Draft, large_requests::Turn, request_record::RequestRecord},
     },
     status::explanation,
 };
@@ -95,6 +95,9 @@ impl Api {
     }
 
     async fn draft_reader_review(&self, reader: &OutOfDate) -> Result<Draft, Status> {
+        if let Some(refusal) = &reader.refusal {
+            return Err(Status::permission_denied(refusal));
+        }
         // A plan could fall back to the deleted stack's Terraform backend, and read an old state.
         if let Some(deleted) = reader.sources.iter().find(|it| it.change == "deleted") {
             return Err(Status::failed_precondition(format!(
@@ -121,7 +124,11 @@ impl Api {
             ..Default::default()
         };
         let planner = cluster_identity();
-        let draft = timeout(PLAN_TIMEOUT, Box::pin(self.draft_review(&planner, message))).await;
+        let draft = timeout(
+            PLAN_TIMEOUT,
+            Box::pin(self.draft_review(&planner, message, Turn::default())),
+        )
+        .await;
         draft.unwrap_or_else(|_| {
             let limit = humantime::format_duration(PLAN_TIMEOUT);
             let message = format!("the plan did not finish within {limit}");
@@ -146,7 +153,7 @@ impl Api {
             id: entry.review.id.clone(),
             ..request.clone()
         }));
-        self.insert_review(&entry, content, Some(write)).await
+        self.insert_review(&mut entry, content, Some(write)).await
     }
 
     async fn store_problem(

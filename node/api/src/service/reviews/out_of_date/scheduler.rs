@@ -25,6 +25,7 @@ use super::{
 use crate::service::{
     Api,
     reviews::{request_record::RequestRecord, store::Entry},
+    standing_reads,
 };
 
 /// Maximum number of readers that are planned at once, which leaves room for the users' plans.
@@ -34,27 +35,13 @@ const MAX_RUNNING_PER_NAMESPACE: usize = 2;
 /// How long changes are collected before their readers are looked up.
 const COLLECT_DELAY: Duration = Duration::from_millis(100);
 
-/// Requests reviews whenever this member is the leader. Dropping the future cancels the plans.
-pub(in crate::service) async fn run(api: Api) {
-    let (mut view, mut observer) = (api.replica.leadership(), api.observer.clone());
-    loop {
-        let leading = view.wait_for(|view| view.leading().is_some());
-        let Ok(Some(leadership)) = leading.await.map(|view| view.leading().cloned()) else {
-            return;
-        };
-        let lead = async {
-            // A plan needs the leader's drift detection.
-            if observer.wait_for(Option::is_some).await.is_ok() {
-                Scheduler::new(&api).run().await;
-            }
-        };
-        let deposed = view.wait_for(|view| view.leading() != Some(&leadership));
-        tokio::select! {
-            () = lead => return,
-            result = deposed => if result.is_err() {
-                return;
-            },
-        }
+/// Requests reviews until the replica stops. Must run on the leader. Dropping the future cancels the
+/// plans.
+pub(in crate::service::reviews) async fn run(api: &Api) {
+    // A plan needs the leader's drift detection.
+    let mut observer = api.observer.clone();
+    if observer.wait_for(Option::is_some).await.is_ok() {
+        Scheduler::new(api).run().await;
     }
 }
 
@@ -195,6 +182,11 @@ impl<'a> Scheduler<'a> {
                     self.note_stack(state, id);
                 }
             }
+            // The record may be in the namespace of the reader, or in that of its source.
+            RecordKind::StandingRead => match standing_reads::reader_of(state, key) {
+                Some(id) => self.due.extend([id]),
+                None => self.due.extend(self.readers.keys()),
+            },
             RecordKind::Webhook | RecordKind::Delivery => {}
         }
     }
