@@ -198,7 +198,8 @@ fn revoked_token_ends_its_plan_and_is_not_reported_as_a_crash() {
         &["plan"],
     );
     wait_for_programs(&project, 1);
-    project.ok(&["token", "revoke", "ci"]);
+    let tokens = project.anneal().json(&["token", "list"]).unwrap();
+    project.ok(&["token", "revoke", tokens[0]["id"].as_str().unwrap()]);
     let printed = failure(caller);
     assert!(!printed.contains("crash"), "{printed}");
     assert!(printed.contains("token"), "{printed}");
