@@ -237,10 +237,38 @@ fn by_record(stack: &Stack, state: &State) -> Option<Content> {
         })
     } else {
         match basis(stack) {
-            Basis::Imported => Some(Content::Written),
+            // A destroy keeps the lineage, so this state says as little as a missing state.
             _ if !state.has_objects => Some(Content::Empty),
-            Basis::EmptyBackend => Some(Content::Written),
+            Basis::Imported | Basis::EmptyBackend => Some(Content::Written),
             _ => None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn state(lineage: &str, serial: u64, objects: usize) -> State {
+        let resource = json!({"mode": "managed", "instances": [{"attributes": {"id": "a"}}]});
+        let resources = vec![resource; objects];
+        let file =
+            json!({"version": 4, "lineage": lineage, "serial": serial, "resources": resources});
+        State::parse(file.to_string().into_bytes()).unwrap()
+    }
+
+    #[test]
+    fn empty_state_outdates_an_import_only_if_it_continues_the_imported_state() {
+        let imported = ImportableState::parse(&state("imported", 3, 1).bytes).unwrap();
+        let stack = Stack {
+            tags: vec![imported.tag(true)],
+            ..Stack::default()
+        };
+        let content = |state| by_record(&stack, &state);
+        assert_eq!(content(state("other", 1, 0)), Some(Content::Empty));
+        assert_eq!(content(state("other", 1, 1)), Some(Content::Written));
+        assert_eq!(content(state("imported", 4, 0)), Some(Content::Written));
     }
 }
