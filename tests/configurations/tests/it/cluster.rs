@@ -4,10 +4,12 @@ mod access;
 mod crashes;
 mod credentials;
 mod directories;
+mod packages;
 mod plugins;
 mod progress;
 mod publishing;
 mod queue;
+mod replacement;
 mod shutdown;
 mod stored_source;
 
