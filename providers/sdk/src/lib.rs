@@ -53,6 +53,7 @@ pub mod scrub;
 mod shell;
 pub mod signal_token;
 mod simple;
+pub mod terminal;
 pub mod truncate;
 pub mod value;
 pub mod wait;

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use anneal_client::{Client, Read, ResourceName, StackName, v1};
-use anneal_provider_core::truncate;
+use anneal_provider_core::{terminal, truncate};
 use anneal_tf_modules::address::InstanceAddress;
 use tokio::time::{Instant, timeout_at};
 
@@ -119,8 +119,7 @@ impl<'a> ProvisionerOutput<'a> {
             if reply.text.is_empty() || !(is_new || is_recent) {
                 return Ok(());
             }
-            let mut text = reply.text;
-            text.retain(|c| !c.is_control() || matches!(c, '\n' | '\t'));
+            let text = terminal::plain_text(&reply.text);
             progress.output(name, &text)?;
             let log = self.printed.logs.entry(name.to_owned()).or_default();
             log.cursor = reply.end;

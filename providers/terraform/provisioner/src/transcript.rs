@@ -1,7 +1,7 @@
 //! Writes the output of a provisioner to the resource's log, and keeps its tail for the resource's
 //! event or failure message.
 
-use anneal_provider_core::{CallContext, CommandLog, truncate};
+use anneal_provider_core::{CallContext, CommandLog, terminal, truncate};
 
 /// Number of trailing output bytes that are reported. The text is stored in the replicated log, and
 /// must fit in a failure message.
@@ -72,14 +72,17 @@ impl Transcript {
                 "(the output is hidden, because a secret in the arguments cannot be masked)"
                     .to_owned()
             }
-            _ => self.log.mask(&self.tail.text()),
+            _ => {
+                // A secret may contain a control character, or be interrupted by a colour code.
+                let masked = self.log.mask(&self.tail.text());
+                self.log.mask(&terminal::plain_text(&masked))
+            }
         };
         if self.visibility != Visibility::Always {
             self.log.append(format!("{}\n", text.trim_end()).as_bytes());
         }
         let outcome = if is_success { "succeeded" } else { "failed" };
         self.log.end(outcome);
-        let text = text.replace(|c: char| c.is_control() && !matches!(c, '\n' | '\t'), "");
         text.trim().lines().flat_map(|line| ["\n", line]).collect()
     }
 }

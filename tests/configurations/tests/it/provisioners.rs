@@ -145,6 +145,33 @@ resource "terraform_data" "dump" {
 }
 
 #[test]
+fn colour_codes_are_removed_from_output_and_errors() {
+    let project = Project::new(
+        r#"
+variable "password" {
+  default   = "swordfish-1234"
+  sensitive = true
+}
+resource "terraform_data" "a" {
+  provisioner "local-exec" { command = "sh run.sh" }
+}"#,
+    );
+    project.write(
+        "run.sh",
+        r"printf '\033[1;31mError\033[0m: no disk\n'; exit 1",
+    );
+    let output = project.anneal().run(&["apply", "--yes"]);
+    let printed = output.out + &output.err;
+    assert!(printed.contains("Error: no disk"), "{printed}");
+    assert!(!printed.contains("[0m"), "{printed}");
+
+    project.edit("sh run.sh", "sh run.sh ${var.password}");
+    project.write("run.sh", r"printf 'is sword\033[0mfish-1234\n'; exit 1");
+    let error = project.fails(&["apply", "--yes"]);
+    assert!(error.contains("is ******"), "{error}");
+}
+
+#[test]
 fn failed_destroy_provisioner_keeps_the_object() {
     let project = Project::new(
         r#"
