@@ -12,7 +12,8 @@ use anneal_tf_modules::address::{
     DEFAULT_REGISTRY, InstanceAddress, InstanceKey, ProviderConfigAddress, ResourceMode,
 };
 use anneal_tf_value::{Path, Step, json as typed_json};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer, de};
+use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
 
 use self::dependencies::{Dependencies, is_managed};
@@ -203,7 +204,17 @@ struct StoredOutput {
     /// The constant to which the output falls back after a failed apply.
     last_body: Option<String>,
     /// The resource, name and value of each known attribute that `body` references.
+    #[serde(deserialize_with = "parse_separately")]
     attributes: Vec<(String, String, Json)>,
+}
+
+/// Parses a field as a document of its own. The levels that enclose the field would otherwise count
+/// towards the parser's nesting limit, which the type of a deep attribute nearly reaches.
+fn parse_separately<'de, D: Deserializer<'de>, T: de::DeserializeOwned>(
+    field: D,
+) -> Result<T, D::Error> {
+    let text = Box::<RawValue>::deserialize(field)?;
+    serde_json::from_str(text.get()).map_err(de::Error::custom)
 }
 
 impl Lookup for StoredOutput {

@@ -154,3 +154,17 @@ fn removing_prevent_destroy_allows_the_deletion() {
     project.edit("true", "false");
     project.destroy();
 }
+
+#[test]
+fn deepest_argument_is_applied_and_exported() {
+    let value = format!("{}1{}", "{ a = ".repeat(61), " }".repeat(61));
+    let project = Project::new(&format!(
+        r#"
+        resource "terraform_data" "a" {{ input = {value} }}
+        output "a" {{ value = terraform_data.a.output }}"#
+    ));
+    project.apply();
+    project.assert_no_changes();
+    let state = project.ok(&["tofu", "state", "pull"]).out;
+    assert!(state.contains("terraform_data"), "{state}");
+}

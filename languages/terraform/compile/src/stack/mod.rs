@@ -433,12 +433,21 @@ fn rejection(obstacle: Obstacle) -> Diagnostic {
     }
 }
 
+/// Checks the nesting `depth` of an encoded body.
+///
+/// An output, or an argument of any type, is stored with its type. Terraform's notation takes two
+/// levels for each object or tuple, as in `["object",{"a":…}]`, so such a value reaches the limit at
+/// half the depth. Plugins and state files use that notation too, and every release must be able to
+/// parse a stored body.
 fn check_depth(depth: usize) -> Result<(), Diagnostic> {
-    if depth > body::MAX_DEPTH {
-        Err(Diagnostic::error(body::too_deep_message()))
-    } else {
-        Ok(())
+    if depth <= body::MAX_DEPTH {
+        return Ok(());
     }
+    let error = Diagnostic::error("the value is nested too deeply to be stored");
+    Err(error.with_detail(
+        "An argument or output can have 60 levels of objects and tuples. Pass a deeper value as a \
+         string, with `jsonencode`.",
+    ))
 }
 
 fn sorted(resources: Vec<CompiledResource>) -> Result<Vec<CompiledResource>, Diagnostic> {

@@ -155,3 +155,24 @@ fn dynamic_attributes_and_outputs_keep_their_types() {
         [""]
     );
 }
+
+#[test]
+fn arguments_and_outputs_can_have_the_documented_depth() {
+    let with_depth = |levels: usize| {
+        let value = format!("{}1{}", "{ a = ".repeat(levels), " }".repeat(levels));
+        let resource = format!("resource \"terraform_data\" \"a\" {{ input = {value} }}");
+        [resource, format!("output \"o\" {{ value = {value} }}")].map(|it| Setup::new(&it))
+    };
+    for setup in with_depth(60) {
+        compiled(&setup);
+    }
+    for setup in with_depth(62) {
+        let result =
+            anneal_tf_compile::compile(setup.context(), &setup.plan(&State::default()), &options());
+        let error = result.unwrap_err().to_string();
+        assert!(
+            error.contains("60 levels") && error.contains("jsonencode"),
+            "{error}"
+        );
+    }
+}
