@@ -11,7 +11,7 @@ import { notice, errorView } from "./notice.js";
 import { fetchReviews, onReviews, openReviews } from "./open_reviews.js";
 import { reviewPage, reviewsPage } from "./reviews.js";
 import { startRouter, parseRoute } from "./route.js";
-import { authMethod, isSignedIn, loadIdentity, signIn, signOut, userName } from "./session.js";
+import { authMethod, hasRole, isSignedIn, loadIdentity, signIn, signOut, userName } from "./session.js";
 import { signInPage } from "./sign_in.js";
 import { finishSignOn } from "./sign_on.js";
 import { stackPage } from "./stack.js";
@@ -99,19 +99,24 @@ function showSignIn(message) {
 }
 
 /**
- * Decides whether to redeem a sign-in code. A user who is already authenticated must confirm, because the
- * code may belong to another person, who could then see everything done in the session.
+ * Signs in with the code of a link. A user who is already authenticated must confirm, because the code may
+ * belong to another person, who could then see everything done in the session.
  * @param {string} code
+ * @returns {Promise<string>} an error message, or an empty string
  */
-async function shouldRedeem(code) {
+async function redeem(code) {
   const identity = await loadIdentity().catch(() => null);
-  if (!code || identity?.known_by === "user" || identity?.known_by === "nothing") return false;
-  return (
-    !identity ||
-    confirm(
-      `You are signed in as ${userName()}. Switch to the identity of the person who created this link?`,
-    )
-  );
+  if (!identity) return signIn({ code });
+  const question = `You are signed in as ${userName()}. Switch to the identity of the person who created this link?`;
+  const isAutomatic = !isSignedIn() && ["user", "nothing"].includes(identity.known_by);
+  if (!isAutomatic) return confirm(question) ? signIn({ code }) : "";
+  // The member grants this browser everything without a session, and usually the link is the user's own.
+  // Only the session reveals whose link it is, and ending the session restores the automatic identity.
+  const error = await signIn({ code });
+  if (error) return error;
+  await loadIdentity().catch(() => null);
+  if (hasRole("admin") || !confirm(question)) await signOut();
+  return "";
 }
 
 async function start() {
@@ -120,7 +125,7 @@ async function start() {
   if (code) {
     // Keep the single-use code out of the browser history.
     history.replaceState(null, "", location.pathname + location.search);
-    if (await shouldRedeem(code)) signInError = await signIn({ code });
+    signInError = await redeem(code);
   }
   try {
     const identity = await loadIdentity();

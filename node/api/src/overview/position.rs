@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use anneal_telemetry::log::tracing::{Dispatch, dispatcher};
 use petgraph::{
     algo::{
         toposort,
@@ -34,7 +35,12 @@ pub(super) fn compute_positions(nodes: usize, edges: &[(u32, u32)]) -> Vec<(f64,
     };
     let mut left = 0.0;
     if !vertices.is_empty() {
-        for (parts, ..) in rust_sugiyama::from_vertices_and_edges(&vertices, &edges, &config) {
+        // The library logs every step at the level `info`, under a dozen unrelated targets that no
+        // filter could select.
+        let components = dispatcher::with_default(&Dispatch::none(), || {
+            rust_sugiyama::from_vertices_and_edges(&vertices, &edges, &config)
+        });
+        for (parts, ..) in components {
             let (xs, ys) = (parts.iter().map(|it| it.1.0), parts.iter().map(|it| it.1.1));
             let (first, last) = (
                 xs.clone().fold(f64::INFINITY, f64::min),

@@ -86,6 +86,35 @@ async fn sign_in_link_is_single_use_and_revocation_ends_session() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn browser_on_the_member_can_switch_to_the_identity_of_a_viewers_link() {
+    let fixture = BrowserFixture::new(DESKTOP).await;
+    let browser = &fixture.browser;
+    // The user's own link has left no session.
+    browser.wait_for_value("localStorage.length", 0).await;
+    let anneal = fixture.cluster.anneal();
+    let token = anneal.json(&["token", "create", "looks", "--role", "viewer"]);
+    let token = token.expect("a token");
+    fixture.write("token", token["token"].as_str().expect("a string"));
+    for is_confirmed in [false, true] {
+        let answer = format!(
+            "window.confirm = () => {{ window.asked = {is_confirmed}; return {is_confirmed} }}"
+        );
+        browser.run(&answer).await;
+        let opened = anneal.json(&["ui", "--no-browser", "--token-file", "token"]);
+        let opened = opened.expect("an address");
+        browser
+            .navigate(opened["url"].as_str().expect("a string"))
+            .await;
+        browser.wait_for_value("window.asked", is_confirmed).await;
+        browser
+            .wait_for_value("localStorage.length", u8::from(is_confirmed))
+            .await;
+    }
+    browser.wait_for_text_in("#who", "looks").await;
+    fixture.finish().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn root_redirects_browsers_to_ui_that_enforces_trusted_types() {
     let fixture = BrowserFixture::new(DESKTOP).await;
     let browser = &fixture.browser;
@@ -181,6 +210,34 @@ async fn session_requires_both_cookie_and_key() {
     // user.
     assert_eq!(auth_method(&[cookie]).await.as_deref(), Some("user"));
     assert_eq!(auth_method(&[key]).await.as_deref(), Some("user"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn graph_layout_writes_nothing_to_the_members_log() {
+    let cluster = Cluster::start(1, &[]);
+    let template = "heat_template_version: 2021-04-16
+resources:
+  a: { type: OS::Heat::None }
+  b: { type: OS::Heat::None, depends_on: a }";
+    fs::write(cluster.dir().join("stack.yaml"), template).expect("a file");
+    cluster
+        .anneal()
+        .ok(&["stack", "create", "web", "-f", "stack.yaml", "--wait"]);
+    let url = format!(
+        "http://{}/ui/call/anneal.v1.Stacks/Overview",
+        cluster.endpoints()
+    );
+    let call = anneal_tests::http_client()
+        .post(url)
+        .header("content-type", "application/x-ndjson")
+        .body(r#"{"namespace": "default", "name": "web"}"#);
+    let mut response = call.send().await.expect("a response");
+    let overview = response.chunk().await.expect("a body").expect("a message");
+    let overview = String::from_utf8_lossy(&overview);
+    assert!(overview.contains(r#""edges":[{"#), "{overview}");
+    let log = cluster.members[0].log();
+    let mut lines = log.lines().filter(|line| line.contains(" INFO "));
+    assert!(lines.all(|line| line.contains(" anneal")), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
