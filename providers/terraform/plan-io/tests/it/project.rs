@@ -36,6 +36,7 @@ impl Project {
         let options = PluginOptions {
             directory: root.clone(),
             host_dir: host.clone(),
+            peers: None,
             companion: Companion::this_program(),
             variables: [("TF_CLI_CONFIG_FILE".into(), tofurc.into())].into(),
             parallelism: 1,
