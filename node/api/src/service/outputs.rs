@@ -9,7 +9,9 @@ use anneal_proto::{stored::v1 as stored, v1};
 use anneal_provider_core::Registry;
 use anneal_resource::ceilings::evaluate_for_read;
 use anneal_statemachine::{
+    StateMachine,
     id::StackId,
+    row::ObservedState,
     view::{Phase, Status},
 };
 use anneal_store::replica::Replica;
@@ -253,7 +255,8 @@ impl OutputRenderer<'_> {
 }
 
 /// Returns the value that the output `name` had before the stack's current revision, if applying
-/// that revision has failed. The body is empty if the output has never had a value.
+/// that revision has failed, or has lost an action on a resource that the output reads. The body is
+/// empty if the output has never had a value.
 pub(super) fn last_output<'a>(
     replica: &Replica,
     stack: StackId,
@@ -261,12 +264,28 @@ pub(super) fn last_output<'a>(
     name: &str,
 ) -> Option<&'a stored::Output> {
     let last = head.last_outputs.iter().find(|last| last.name == name)?;
-    let has_failed = replica.read(|state| {
-        state.stack(stack).is_some_and(|view| {
-            view.status == Status::Failed && view.row.settled_revision < view.row.revision
-        })
+    let output = head.outputs.iter().find(|output| output.name == name)?;
+    let is_interrupted = replica.read(|state| {
+        let Some(view) = state.stack(stack) else {
+            return false;
+        };
+        // A takeover lasts a minute or longer, during which the stack has not failed.
+        let has_lost_action = || {
+            let mut references = output.references.iter();
+            references.any(|reference| has_unknown_outcome(state, stack, &reference.resource))
+        };
+        view.row.settled_revision < view.row.revision
+            && (view.status == Status::Failed || has_lost_action())
     });
-    has_failed.then_some(last)
+    is_interrupted.then_some(last)
+}
+
+fn has_unknown_outcome(state: &StateMachine, stack: StackId, resource: &str) -> bool {
+    let observed = || {
+        let resource = state.resource_brief(state.resource_named(stack, resource)?)?;
+        Some(state.instance(resource.current()?)?.row.observed)
+    };
+    observed() == Some(ObservedState::Unknown)
 }
 
 /// Returns a resource that `output` reads, and that an unfinished apply of a Terraform configuration
