@@ -446,6 +446,17 @@ bench/beside: build ## Compare a member and local state with tofu: create, chang
 bench/plugins: build ## Measure the plugin memory and drift checks of 500 small AWS stacks on moto
 	@python3 -B tests/hcl/stacks.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)
 
+FLEET_PROVIDERS = $(CARGO_TARGET_DIR)/fleet-providers
+FLEET_HAS_AWS = $(findstring aws,$(or $(ONLY),aws))
+
+bench/fleet: $(if $(ANNEAL),,build) ## Serve the CI jobs of ROOTS=200 roots from three hosts (needs root and micromamba; ONLY=waiting,hung,aws,churn,disk MINUTES=10)
+	@scripts/setup.sh git
+	@$(BUILD) --release --locked -p anneal-test-fleet -p anneal-test-provider --bins
+	@$(if $(FLEET_HAS_AWS),scripts/conda.sh "$(FLEET_PROVIDERS)" --no-deps terraform-provider-aws)
+	@"$(CARGO_TARGET_DIR)/release/fleet" bench --anneal "$(or $(ANNEAL),$(CARGO_TARGET_DIR)/release/anneal)" \
+		--roots $(or $(ROOTS),200) --minutes $(MINUTES) --seed $(SEED) $(if $(ONLY),--only "$(ONLY)") \
+		$(if $(FLEET_HAS_AWS),--mirror "$(FLEET_PROVIDERS)/plugins" $(MOTO_FLAG))
+
 bench/teams: build ## Measure one team's small applies while another team works against the limits of its policy
 	@$(CARGO) run --release --locked -p anneal-bench -- teams
 

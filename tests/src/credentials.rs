@@ -11,7 +11,7 @@ use std::{
 use anneal_client::Client;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 
-use crate::{Anneal, Variables};
+use crate::{Anneal, Variables, binary};
 
 /// Name in the client certificate.
 const CLIENT: &str = "tester";
@@ -19,6 +19,8 @@ const CLIENT: &str = "tester";
 /// Certificate and key files of a cluster. All members share a single certificate.
 #[derive(Debug)]
 pub struct Credentials {
+    /// The `anneal` binary that issues the certificates.
+    anneal: PathBuf,
     dir: PathBuf,
     hosts: Vec<String>,
     /// Number of encryption keys generated so far.
@@ -29,7 +31,13 @@ impl Credentials {
     /// Generates credentials in the new directory `dir`, with a member certificate that is valid
     /// for `hosts`.
     pub fn generate(dir: &Path, hosts: Vec<String>) -> Self {
+        Self::generate_with(binary(), dir, hosts)
+    }
+
+    /// Like [`Self::generate`], but runs the given `anneal` binary.
+    pub fn generate_with(anneal: &Path, dir: &Path, hosts: Vec<String>) -> Self {
         let credentials = Self {
+            anneal: anneal.to_owned(),
             dir: dir.to_owned(),
             hosts,
             keys: AtomicU32::new(0),
@@ -45,7 +53,7 @@ impl Credentials {
     fn tls(&self, arguments: &[&str]) {
         let dir = self.dir.to_string_lossy();
         let all = [&["tls"], arguments, &["--dir", &dir]].concat();
-        Anneal::in_dir(&self.dir).ok(&all);
+        Anneal::in_dir(&self.dir).with_binary(&self.anneal).ok(&all);
     }
 
     fn member_args<'a>(&'a self, more: &[&'a str]) -> Vec<&'a str> {
@@ -75,6 +83,11 @@ impl Credentials {
         let key = format!("{number:032}");
         fs::write(&path, format!("{key}\n{before}"))
             .expect("failed to write the encryption key file");
+    }
+
+    /// Returns the path of the certificate authority's certificate.
+    pub fn ca_file(&self) -> String {
+        self.file("ca.crt")
     }
 
     /// Returns the path of the encryption key file.

@@ -7,18 +7,17 @@ use std::{
     time::Duration,
 };
 
-use serde_json::Value;
 use tempfile::TempDir;
 
 use super::{
     checks::violations,
     cloud::{ADDRESS_VARIABLE, SlowCloud},
+    group::HostGroup,
     host::{Host, Image},
     journal::Event,
 };
-use crate::{Anneal, Plugins, TEST_TIMEOUT, eventually};
+use crate::{Anneal, Plugins, binary};
 
-const SIZE: usize = 3;
 /// The members' `--engine-lease`. A shorter lease lapses by itself on a busy machine.
 pub(super) const LEASE: Duration = Duration::from_secs(5);
 /// The members' `--takeover-after`.
@@ -36,13 +35,11 @@ pub struct Programs<'a> {
 /// A running cluster. Dropping the fleet kills its hosts.
 pub struct Fleet {
     /// The hosts of the current members.
-    pub hosts: Vec<Host>,
+    pub hosts: HostGroup,
     /// The cloud.
     pub cloud: SlowCloud,
-    image: Image,
-    /// The number of host ids that have been used.
-    ids: usize,
-    plugins: Plugins,
+    /// The mirror exists as long as this value.
+    _plugins: Plugins,
     dir: TempDir,
 }
 
@@ -59,74 +56,43 @@ impl Fleet {
             ("drain-timeout", drain),
         ];
         let flags = times.map(|(flag, time)| format!("--{flag}={}ms", time.as_millis()));
-        let mut fleet = Self {
-            hosts: Vec::new(),
-            cloud,
-            image: Image {
-                init: programs.hosts.to_owned(),
-                flags: flags.into(),
-                variables,
-            },
-            ids: 0,
-            plugins,
-            dir: TempDir::with_prefix("anneal-hosts-").expect("a temporary directory"),
+        let image = Image {
+            init: programs.hosts.to_owned(),
+            anneal: binary().to_owned(),
+            flags: flags.into(),
+            variables,
         };
-        for count in 1..=SIZE {
-            let id = fleet.new_id();
-            fleet.hosts.push(fleet.boot(&id));
-            if count == 1 || count == SIZE {
-                fleet.wait_until_healthy();
-            }
-        }
+        let dir = TempDir::with_prefix("anneal-hosts-").expect("a temporary directory");
+        let mut fleet = Self {
+            hosts: HostGroup::new(image, dir.path(), plugins.variables()),
+            cloud,
+            _plugins: plugins,
+            dir,
+        };
+        fleet.hosts.bootstrap();
         fleet
     }
 
     /// Returns the host with this id.
     pub fn host(&mut self, id: &str) -> &mut Host {
-        let host = self.hosts.iter_mut().find(|host| host.id() == id);
-        host.unwrap_or_else(|| panic!("the fleet has no host {id}"))
+        self.hosts.host(id)
     }
 
     /// Replaces the member of a lost host by a member on a new host.
     pub fn replace(&mut self, lost: &str) {
-        let id = self.new_id();
-        self.replace_by(lost, &id);
+        self.note(&format!("a new host replaces {lost}"));
+        self.hosts.replace(lost);
     }
 
     /// Replaces the member of a lost host by a member with the same host id and an empty disk.
     pub fn rebuild(&mut self, lost: &str) {
-        self.replace_by(lost, lost);
-    }
-
-    fn replace_by(&mut self, lost: &str, id: &str) {
-        let host = self.boot(id);
-        let old = std::mem::replace(self.host(lost), host);
-        self.note(&format!("{id} replaces {lost}"));
-        let anneal = self.anneal(self.dir.path());
-        anneal.ok(&["cluster", "replace", old.address(), "--within=2m"]);
+        self.note(&format!("{lost} is rebuilt"));
+        self.hosts.rebuild(lost);
     }
 
     /// Waits until every host has a voter and a live engine.
     pub fn wait_until_healthy(&self) {
-        let anneal = self.anneal(self.dir.path());
-        let require = |command: &[&str], is_ready: &dyn Fn(&Value, &Host) -> bool| {
-            let listing = anneal.json(command)?;
-            let rows = listing.as_array().map_or(&[][..], Vec::as_slice);
-            let has_row = |host| rows.iter().any(|row| is_ready(row, host));
-            (self.hosts.iter().all(has_row).then_some(())).ok_or_else(|| listing.to_string())
-        };
-        eventually("all hosts are ready", TEST_TIMEOUT, || {
-            for host in &self.hosts {
-                anneal.json(&["cluster", "status", "--endpoints", host.address()])?;
-            }
-            require(&["cluster", "members"], &|member, host| {
-                let votes = member["role"] == "voter" || member["role"] == "leader";
-                member["address"] == host.address() && votes
-            })?;
-            require(&["engine", "list"], &|engine, host| {
-                engine["host_id"] == host.id() && engine["lease"] == "live"
-            })
-        });
+        self.hosts.wait_until_healthy();
     }
 
     /// Panics if the journal shows a violation.
@@ -138,7 +104,7 @@ impl Fleet {
 
     /// Returns a runner for commands in `dir`, with the running members as its endpoints.
     pub fn anneal(&self, dir: &Path) -> Anneal {
-        Anneal::against(&self.addresses().join(","), dir).with_variables(self.plugins.variables())
+        self.hosts.anneal(dir)
     }
 
     pub(super) fn note(&self, text: &str) {
@@ -151,27 +117,13 @@ impl Fleet {
     }
 
     pub(super) fn hosts_program(&self) -> &Path {
-        &self.image.init
-    }
-
-    fn addresses(&self) -> Vec<&str> {
-        let running = self.hosts.iter().filter(|host| host.is_up());
-        running.map(Host::address).collect()
-    }
-
-    fn new_id(&mut self) -> String {
-        self.ids += 1;
-        format!("h{}", self.ids)
-    }
-
-    fn boot(&self, id: &str) -> Host {
-        Host::boot(&self.image, self.dir.path(), id, &self.addresses())
+        &self.hosts.image().init
     }
 }
 
 impl Drop for Fleet {
     fn drop(&mut self) {
-        self.hosts.clear();
+        self.hosts.kill();
         if thread::panicking() {
             self.dir.disable_cleanup(true);
             let (dir, journal) = (self.dir.path(), self.cloud.transcript());

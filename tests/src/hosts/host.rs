@@ -9,20 +9,25 @@ use std::{
 };
 
 use anneal_test_support::isolated_command;
+use rustix::process::Pid;
 
 use super::{
     cloud::HOST_VARIABLE,
-    init::{FREEZE, TERMINATE, THAW},
+    init::{FREEZE, TERMINATE, THAW, descendants},
 };
-use crate::{TEST_TIMEOUT, Variables, binary, eventually, free_address};
+use crate::{TEST_TIMEOUT, Variables, eventually, free_address};
 
 /// The settings that all hosts of a fleet share.
 #[derive(Clone, Debug)]
-pub(super) struct Image {
+pub struct Image {
     /// The program whose `init` command runs [`super::run_init`].
-    pub(super) init: PathBuf,
-    pub(super) flags: Vec<String>,
-    pub(super) variables: Variables,
+    pub init: PathBuf,
+    /// The `anneal` binary.
+    pub anneal: PathBuf,
+    /// Additional flags of `anneal serve`.
+    pub flags: Vec<String>,
+    /// Additional environment variables of the member.
+    pub variables: Variables,
 }
 
 /// A host with its own id, disk and processes. Dropping the host kills the processes.
@@ -44,7 +49,7 @@ impl Host {
         let mut command = isolated_command(&image.init);
         command
             .args(["init", "--"])
-            .arg(binary())
+            .arg(&image.anneal)
             .args(["serve", "--listen", &address, "--host-id", id, "--data-dir"])
             .arg(disk.join("data"))
             .args(join.iter().flat_map(|&address| ["--join", address]))
@@ -76,6 +81,17 @@ impl Host {
     /// Returns the member's address.
     pub fn address(&self) -> &str {
         &self.address
+    }
+
+    /// Returns the directory that holds all of the host's files.
+    pub fn disk(&self) -> &Path {
+        &self.disk
+    }
+
+    /// Returns the ids of the member and of the programs that run on the host.
+    pub fn processes(&self) -> Vec<Pid> {
+        let init = self.init.as_ref().map(Pid::from_child);
+        init.map_or_else(Vec::new, descendants)
     }
 
     /// Returns whether the host has been started, and is not stopped, lost or frozen.

@@ -44,7 +44,7 @@ fn obey(member: Pid) {
     for order in io::stdin().lock().lines().map_while(Result::ok) {
         match order.as_str() {
             FREEZE => drop(freeze()),
-            THAW => signal(&descendants(), Signal::CONT),
+            THAW => signal(&descendants(getpid()), Signal::CONT),
             TERMINATE => signal(&[member], Signal::TERM),
             _ => eprintln!("init: unknown order `{order}`"),
         }
@@ -58,7 +58,7 @@ fn obey(member: Pid) {
 fn freeze() -> Vec<Pid> {
     let mut stopped = Vec::new();
     loop {
-        let all = descendants();
+        let all = descendants(getpid());
         if all.iter().all(|pid| stopped.contains(pid)) {
             return all;
         }
@@ -75,8 +75,8 @@ fn signal(processes: &[Pid], signal: Signal) {
     }
 }
 
-/// Lists the descendants of this process, with parents before their children.
-fn descendants() -> Vec<Pid> {
+/// Lists the descendants of `root`, with parents before their children.
+pub(super) fn descendants(root: Pid) -> Vec<Pid> {
     let entries = fs::read_dir("/proc").expect("/proc is mounted").flatten();
     let parents = Vec::from_iter(entries.filter_map(|entry| {
         let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
@@ -84,7 +84,7 @@ fn descendants() -> Vec<Pid> {
         let parent = stat.rsplit_once(')')?.1.split_whitespace().nth(1)?;
         Some((pid, Pid::from_raw(parent.parse().ok()?)?))
     }));
-    let mut found = vec![getpid()];
+    let mut found = vec![root];
     let mut next = 0;
     while let Some(&parent) = found.get(next) {
         found.extend(parents.iter().filter(|it| it.1 == parent).map(|it| it.0));

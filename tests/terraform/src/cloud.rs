@@ -76,6 +76,7 @@ impl CloudClient {
         }
         let stack = text(object, "stack").unwrap_or_default();
         let name = text(object, "name").unwrap_or_default();
+        crate::gate::pass(method.as_str(), stack, name).await?;
         let mut request = self
             .client
             .request(method, format!("{}/objects{path}", self.url))

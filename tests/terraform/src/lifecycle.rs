@@ -99,7 +99,8 @@ impl Provider {
                 error_diagnostic("unknown region", Some("region"))
             }
             Ok(config) => {
-                let url = text(&config, "endpoint").unwrap_or_default();
+                let default = std::env::var("REHEARSAL_ENDPOINT").unwrap_or_default();
+                let url = text(&config, "endpoint").unwrap_or(&default);
                 *self.cloud.write().await = CloudClient::new(url, text(&config, "token"));
                 Vec::new()
             }

@@ -18,6 +18,8 @@
 //! | `REHEARSAL_NEEDS_SCHEMA` | if set, a process serves resources only after it has sent its schemas |
 //! | `REHEARSAL_SCHEMA_VERSION` | schema version of `rehearsal_thing`; 1 by default |
 //! | `REHEARSAL_SLOW_CLOUD` | address of the cloud of the tests on separate hosts; replaces all resource types (see [`slow`]) |
+//! | `REHEARSAL_ENDPOINT` | default of the provider's `endpoint` |
+//! | `REHEARSAL_GATE` | address of a server that can delay each request to the cloud (see [`gate`]) |
 //! | `REHEARSAL_CALLS` | file to which each call appends the process ID and method name |
 //!
 //! An object whose comment is `needs=FILE` cannot be planned until that file exists, and is deferred if
@@ -30,6 +32,7 @@ mod cloud;
 mod directory;
 mod extensions;
 mod fault;
+mod gate;
 mod identity;
 mod lifecycle;
 mod login;

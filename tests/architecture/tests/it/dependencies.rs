@@ -462,6 +462,7 @@ const RULES: &[Rule] = &[
     ),
     ("anneal-test-configurations", &["anneal-test-support"]),
     ("anneal-test-architecture", &[]),
+    ("anneal-test-fleet", &["anneal-tests"]),
     ("anneal-test-support", &[]),
     ("anneal-test-teams", &[]),
     ("anneal-test-tools", &["anneal-tests"]),

@@ -1,0 +1,106 @@
+//! Runs random jobs while hosts restart and fail, and then looks for what the jobs have left.
+
+mod load;
+
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+use anneal_tests::{SeededRng, hosts::HostGroup};
+
+use self::load::Load;
+use super::{
+    Flags,
+    figure::{Figure, Unit, largest},
+};
+use crate::{Call, Fleet, Outcome, Usage};
+
+/// A host is near its start if its usage is at most this factor times the start, plus the margin.
+const GROWTH_FACTOR: f64 = 1.25;
+/// Covers caches and the Raft log, which have fixed limits that an idle start does not reach.
+const GROWTH_MARGIN_MIB: f64 = 64.0;
+
+pub(super) fn measure(fleet: &Fleet, flags: &Flags) -> Vec<Figure> {
+    thread::sleep(flags.rest());
+    let before = fleet.measure(Usage::of);
+
+    let load = &Load::new(fleet);
+    let mut rng = SeededRng::from_seed(flags.seed);
+    thread::scope(|scope| {
+        let faults = scope.spawn(|| inject_faults(fleet, load, Duration::from_mins(flags.minutes)));
+        for _ in 0..flags.runners {
+            let rng = rng.split();
+            scope.spawn(move || load.run_jobs(rng));
+        }
+        let result = faults.join();
+        load.stop();
+        result.expect("the hosts recover");
+    });
+    load.finish();
+    // An ordinary apply must repair whatever the cancelled and interrupted jobs have left undone.
+    fleet.apply_all(flags.runners());
+    let differences = fleet.differences();
+
+    thread::sleep(flags.rest());
+    let after = fleet.measure(Usage::of);
+    let mut figures = vec![
+        Figure::count("jobs that succeeded", load.count(Outcome::Succeeded)),
+        Figure::count("cancelled", load.count(Outcome::Cancelled)).at_least(1.0),
+        Figure::count("superseded", load.count(Outcome::Superseded)).at_least(1.0),
+        Figure::count("stale", load.count(Outcome::Stale)),
+        Figure::count(
+            "interrupted creates and provisioners",
+            load.count(Outcome::Interrupted),
+        ),
+        Figure::none("failed", load.count(Outcome::Failed)),
+        Figure::problems("roots that differ from the cloud", &differences),
+        Figure::problems(
+            "plans, processes and temporary files left",
+            &fleet.leftovers(),
+        ),
+    ];
+    figures.extend(growth("memory", [&before, &after], |it| it.memory_mib));
+    figures.extend(growth("disk", [&before, &after], |it| it.disk_mib));
+    figures
+}
+
+/// Compares the largest host before and after the jobs.
+fn growth(name: &str, usages: [&[Usage]; 2], mib: fn(&Usage) -> f64) -> [Figure; 2] {
+    let [before, after] = usages.map(|hosts| largest(hosts.iter().map(mib)));
+    let limit = before * GROWTH_FACTOR + GROWTH_MARGIN_MIB;
+    [
+        Figure::new(format!("largest {name} before"), before, Unit::Mib),
+        Figure::new(format!("largest {name} afterwards"), after, Unit::Mib).at_most(limit),
+    ]
+}
+
+/// Restarts every host after a quarter of `duration`. At half time, loses a host during a change,
+/// and replaces the host an eighth of `duration` later.
+fn inject_faults(fleet: &Fleet, load: &Load<'_>, duration: Duration) {
+    let started = Instant::now();
+    let sleep_until = |time: Duration| thread::sleep(time.saturating_sub(started.elapsed()));
+    sleep_until(duration / 4);
+    load.during_outage("rolling restart", || fleet.change_hosts(restart_in_turn));
+    sleep_until(duration / 2);
+    load.during_outage("lost host", || {
+        let hold = fleet.gate.hold(Call::is_change);
+        let lost = fleet.host_of(&hold.wait()).expect("the plugin is running");
+        fleet.change_hosts(|hosts| hosts.host(&lost).lose());
+        drop(hold);
+        thread::sleep(duration / 8);
+        fleet.change_hosts(|hosts| {
+            hosts.replace(&lost);
+            hosts.wait_until_healthy();
+        });
+    });
+    sleep_until(duration);
+}
+
+fn restart_in_turn(hosts: &mut HostGroup) {
+    for position in 0..hosts.len() {
+        hosts[position].stop();
+        hosts[position].start();
+        hosts.wait_until_healthy();
+    }
+}

@@ -1,0 +1,69 @@
+//! The simulated cloud in which the roots keep their objects.
+
+use std::path::Path;
+
+use anneal_tests::{
+    cloud::{Behaviour, Object, serve},
+    http_client,
+};
+use serde_json::{Value, json};
+use tokio::{
+    net::TcpListener,
+    runtime::{Handle, Runtime},
+};
+
+/// The `stack` of the machine image, which every plan looks up and no root manages.
+pub(crate) const IMAGES: &str = "images";
+/// The time of each request, in milliseconds. Without latency, few faults would hit a request.
+const LATENCY_MS: u64 = 50;
+
+/// A cloud that serves as long as its runtime exists.
+#[derive(Debug)]
+pub struct Cloud {
+    url: String,
+    runtime: Handle,
+}
+
+impl Cloud {
+    pub(crate) fn start(runtime: &Runtime, journal: &Path) -> Self {
+        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0"));
+        let listener = listener.expect("a free port");
+        let cloud = Self {
+            url: format!("http://{}", listener.local_addr().expect("an address")),
+            runtime: runtime.handle().clone(),
+        };
+        let journal = journal.to_owned();
+        runtime.spawn(async move { serve(listener, &journal).await });
+        let image = json!({"stack": IMAGES, "name": "base", "value": 1});
+        cloud.post("objects", &image);
+        let behaviour = Behaviour {
+            pace_ms: LATENCY_MS,
+            ..Behaviour::reliable()
+        };
+        cloud.post("control/behave", &json!(behaviour));
+        cloud
+    }
+
+    pub(crate) fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Returns the objects that the roots have created.
+    pub fn objects(&self) -> Vec<Object> {
+        let inventory = self.post("control/inventory", &Value::Null);
+        let mut objects: Vec<Object> = serde_json::from_str(&inventory).expect("a list of objects");
+        objects.retain(|object| object.body.stack != IMAGES);
+        objects
+    }
+
+    fn post(&self, path: &str, body: &Value) -> String {
+        let response = self.runtime.block_on(async {
+            let request = http_client().post(format!("{}/{path}", self.url));
+            // The provider finds an object by this tag. Control requests ignore the header.
+            let request = request.header("x-instance", format!("{IMAGES}/base"));
+            let request = request.body(body.to_string());
+            request.send().await?.error_for_status()?.text().await
+        });
+        response.expect("the cloud responds")
+    }
+}

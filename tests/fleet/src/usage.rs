@@ -1,0 +1,90 @@
+//! Measures what a host uses, from `/proc` and the host's disk.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anneal_tests::hosts::Host;
+use rustix::process::Pid;
+
+/// The directories of a host's disk that are empty while no job runs. `*` matches any name.
+const TEMPORARY: [&str; 5] = [
+    "tmp",
+    "host/runs/*",
+    "host/homes/*/tmp",
+    "host/configurations/*/*/*/previews",
+    "host/configurations/*/*/*/staged",
+];
+
+/// The resources that a host uses at one moment.
+#[derive(Clone, Debug)]
+pub struct Usage {
+    /// The private memory of the member and its programs, in MiB.
+    pub memory_mib: f64,
+    /// The size of the data directory, the host directory and the temporary files, in MiB.
+    pub disk_mib: f64,
+    /// The command lines of all processes but the member: plugins, supervisors and provisioners.
+    pub programs: Vec<String>,
+    /// The temporary files and directories.
+    pub temporary: Vec<PathBuf>,
+}
+
+impl Usage {
+    /// Measures a running host.
+    pub fn of(host: &Host) -> Self {
+        let processes = host.processes().into_iter();
+        let programs = processes.filter_map(|pid| {
+            let line = process_file(pid, "cmdline")?;
+            let arguments = Vec::from_iter(line.split_terminator('\0'));
+            (arguments.get(1) != Some(&"serve")).then(|| arguments.join(" "))
+        });
+        let temporary = TEMPORARY.map(|pattern| expand(host.disk(), &format!("{pattern}/*")));
+        Self {
+            memory_mib: Self::memory_mib(host),
+            disk_mib: disk_mib(host.disk()),
+            programs: programs.collect(),
+            temporary: temporary.concat(),
+        }
+    }
+
+    /// Measures only [`Self::memory_mib`](#structfield.memory_mib), which is quick. Pages of
+    /// executables are left out, because processes share them and the kernel can reclaim them.
+    pub fn memory_mib(host: &Host) -> f64 {
+        let kib = host.processes().into_iter().filter_map(|pid| {
+            let status = process_file(pid, "status")?;
+            first_number(status.split_once("RssAnon:")?.1)
+        });
+        kib.sum::<f64>() / 1024.0
+    }
+}
+
+fn process_file(pid: Pid, name: &str) -> Option<String> {
+    fs::read_to_string(format!("/proc/{}/{name}", pid.as_raw_pid())).ok()
+}
+
+fn first_number(text: &str) -> Option<f64> {
+    text.split_whitespace().next()?.parse().ok()
+}
+
+/// Returns the allocated size of `directory`. A file with several links counts once.
+fn disk_mib(directory: &Path) -> f64 {
+    // `du` fails if a file disappears meanwhile, but still prints the total.
+    let output = Command::new("du").arg("-sk").arg(directory).output();
+    let output = output.expect("du is installed");
+    first_number(&String::from_utf8_lossy(&output.stdout)).expect("du prints a size") / 1024.0
+}
+
+/// Returns the paths below `base` that match `pattern`, whose last component is `*`.
+fn expand(base: &Path, pattern: &str) -> Vec<PathBuf> {
+    let step = |paths: Vec<PathBuf>, component: &str| {
+        let paths = paths.into_iter();
+        if component != "*" {
+            return paths.map(|path| path.join(component)).collect();
+        }
+        let entries = paths.flat_map(fs::read_dir).flatten().flatten();
+        entries.map(|entry| entry.path()).collect()
+    };
+    pattern.split('/').fold(vec![base.to_owned()], step)
+}
