@@ -19,7 +19,7 @@ use crate::cli::{GlobalArgs, OutputChoice, OutputFormat, TlsArgs, WaitArgs};
 use crate::client_error::{failure, no_cluster};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
-use crate::interrupt::LastingInterrupts;
+use crate::interrupt::{self, LastingInterrupts};
 use crate::limits::TemplateLimits;
 use crate::output::{self, Out};
 use crate::place;
@@ -489,7 +489,7 @@ impl Session {
         }
     }
 
-    /// Awaits `response`. With local state, returns an error if the user presses Ctrl-C.
+    /// Awaits `response`, unless the user presses Ctrl-C, which either ends the process or this wait.
     ///
     /// With local state, resource actions run in this process, and an unhandled Ctrl-C would kill
     /// them. Returning an error lets the actions finish before the process exits.
@@ -498,7 +498,8 @@ impl Session {
         response: impl Future<Output = T>,
     ) -> Outcome<T> {
         let own = LastingInterrupts::default();
-        let Some(signals) = (self.signals.as_ref()).or(self.is_embedded().then_some(&own)) else {
+        let listens = self.is_embedded() || interrupt::needs_listener();
+        let Some(signals) = (self.signals.as_ref()).or(listens.then_some(&own)) else {
             return Ok(response.await);
         };
         tokio::select! {

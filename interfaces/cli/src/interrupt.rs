@@ -1,11 +1,19 @@
 //! Async listeners for Ctrl-C, SIGTERM and SIGHUP.
 
 use std::io::IsTerminal;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Mutex;
 
 use crate::exit::{Failure, Outcome};
+
+static HAS_LISTENED: AtomicBool = AtomicBool::new(false);
+
+/// Returns whether Ctrl-C and SIGTERM have no effect unless somebody listens for them.
+pub(crate) fn needs_listener() -> bool {
+    HAS_LISTENED.load(Ordering::Relaxed)
+}
 
 /// Listens for Ctrl-C and SIGTERM. Once a listener has been created, these signals no longer
 /// terminate the process, even after the listener is dropped.
@@ -18,6 +26,7 @@ pub(crate) struct Interrupts {
 impl Interrupts {
     /// Installs the signal handlers.
     pub(crate) fn listen() -> Outcome<Self> {
+        HAS_LISTENED.store(true, Ordering::Relaxed);
         let listen = |kind| {
             signal(kind)
                 .map_err(|error| Failure::new(format!("cannot listen for signals: {error}")))

@@ -178,6 +178,26 @@ fn signal_ends_the_programs_of_a_local_plan() {
 }
 
 #[test]
+fn signal_ends_a_plan_that_follows_an_apply() {
+    let project = hanging().served();
+    project.write("../mode", "");
+    let source = format!(
+        "resource \"terraform_data\" \"b\" {{\n  provisioner \"local-exec\" {{\n    \
+         command = \"printf hang > {}\"\n  }}\n}}\n\
+         check \"c\" {{\n  data \"rehearsal_thing\" \"a\" {{\n    name = \"a\"\n  }}\n  \
+         assert {{\n    condition = data.rehearsal_thing.a.name != terraform_data.b.id\n    \
+         error_message = \"equal\"\n  }}\n}}\n",
+        project.path("../mode").display()
+    );
+    project.write("main.tf", &source);
+    let caller = spawn(&project.anneal(), &["apply", "--yes"]);
+    wait_for_programs(&project, 1);
+    terminate(&caller);
+    wait_for_programs(&project, 0);
+    failure(caller);
+}
+
+#[test]
 fn restarted_member_ends_the_programs_of_its_lost_plans() {
     let mut project = hanging().served();
     let mut caller = spawn(&project.anneal(), &["plan"]);
