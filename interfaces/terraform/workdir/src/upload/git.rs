@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs};
 
-use super::ignore::{IGNORE_FILE, Rules, names_below};
+use super::ignore::{self, IGNORE_FILE, Rules, names_below};
 use super::normalized;
 
 /// The variables that name the branch in CI jobs, which check out a bare commit.
@@ -87,12 +87,14 @@ impl GitIgnore {
         let path = self.top.join(directory);
         let read = |name| fs::read_to_string(path.join(name)).unwrap_or_default();
         let (git, terraform) = (read(".gitignore"), read(IGNORE_FILE));
-        let kept = terraform.lines().filter(|line| line.starts_with('!'));
+        let kept = ignore::lines(&terraform).filter(|line| line.starts_with('!'));
         let spelled = kept
             .clone()
             .map(|line| line[1..].trim().trim_start_matches('/'));
         (self.included).extend(spelled.map(|name| normalized(&directory.join(name))));
-        let rules = Rules::parse(&Vec::from_iter(git.lines().chain(kept)).join("\n"));
+        // Git itself ends no line at a lone CR.
+        let git = git.trim_start_matches('\u{feff}').lines();
+        let rules = Rules::of_lines(git.chain(kept));
         self.rules.insert(directory.to_owned(), rules);
     }
 }

@@ -17,8 +17,13 @@ struct Rule {
 }
 
 impl Rules {
+    /// Parses the text of a `.terraformignore` file.
     pub(super) fn parse(text: &str) -> Self {
-        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+        Self::of_lines(lines(text))
+    }
+
+    pub(super) fn of_lines<'a>(lines: impl Iterator<Item = &'a str>) -> Self {
+        let lines = lines.map(str::trim);
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
         Self(lines.map(Rule::parse).collect())
     }
@@ -54,6 +59,12 @@ impl Rules {
     pub(super) fn has_negations(&self) -> bool {
         self.0.iter().any(|rule| rule.is_negated)
     }
+}
+
+/// Splits the text of a `.terraformignore` file at LF, CRLF and CR. Taking a whole file for a single
+/// rule would upload everything that its author has excluded.
+pub(super) fn lines(text: &str) -> impl Iterator<Item = &str> + Clone {
+    text.trim_start_matches('\u{feff}').split(['\n', '\r'])
 }
 
 /// Splits the path from `directory` to its descendant `name` into the form that rules match.
@@ -120,6 +131,16 @@ fn matches_class(class: &[char], character: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_kind_of_line_end_separates_rules() {
+        for end in ["\n", "\r\n", "\r"] {
+            let rules = Rules::parse(&["\u{feff}# keys", "*.key", "!public.key", ""].join(end));
+            let ignores = |name: &str| rules.ignores(&[name.to_owned()], false);
+            assert_eq!(ignores("private.key"), Some(true), "{end:?}");
+            assert_eq!(ignores("public.key"), Some(false), "{end:?}");
+        }
+    }
 
     #[test]
     fn patterns_follow_gitignore() {
