@@ -51,7 +51,7 @@ impl Client {
     }
 
     /// Stops the cluster from planning the stacks of the namespace `reader` with the outputs of
-    /// `namespace`, until somebody with a role in `namespace` applies those stacks again.
+    /// `namespace`, until a user with a role in `namespace` applies those stacks again.
     ///
     /// # Errors
     ///

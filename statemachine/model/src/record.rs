@@ -21,8 +21,8 @@ pub enum RecordKind {
     /// The state machine creates the record empty, and keeps a deleted stack until the leader has
     /// removed the record.
     Publication,
-    /// Who has allowed the cluster to plan a stack with the outputs of another namespace, or when
-    /// that namespace has withdrawn the permission.
+    /// The credentials that let the cluster plan a stack with the outputs of another namespace, or
+    /// that namespace's withdrawal of the permission.
     StandingRead,
 }
 

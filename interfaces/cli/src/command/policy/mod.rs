@@ -61,7 +61,7 @@ pub(crate) struct SetArgs {
     dry_run: bool,
 
     /// Stop the cluster from requesting reviews of that namespace's stacks with this namespace's
-    /// outputs, until somebody with a role here applies them again
+    /// outputs, until a user with a role here applies them again
     #[arg(long, value_name = "NAMESPACE", conflicts_with_all = ["PolicyFlags", "dry_run", "default"])]
     end_reads_by: Option<String>,
 

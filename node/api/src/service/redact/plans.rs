@@ -59,8 +59,8 @@ impl Api {
         redactor
     }
 
-    /// Returns a redactor for what people write about a stack. It has the namespace's secrets and the
-    /// stack's hidden parameters, but reads no object.
+    /// Returns a redactor for messages and comments about a stack. The redactor has the
+    /// namespace's secrets and the stack's hidden parameters, but reads no object.
     pub(in crate::service) fn note_redactor(&self, namespace: &str, name: &str) -> Redactor {
         let redactor = self.stack_redactor(namespace, name);
         if redactor.stack != StackId::default() {

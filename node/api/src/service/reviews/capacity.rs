@@ -36,7 +36,7 @@ pub(super) fn uses_file_store(state: &StateMachine) -> bool {
     state.feature_level() >= Feature::StoredDirectories.since()
 }
 
-/// What the reviews that are stored as open take up.
+/// The space of the reviews that are stored as open.
 #[derive(Default)]
 struct Occupied {
     summary_bytes: u64,

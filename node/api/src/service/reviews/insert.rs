@@ -85,7 +85,7 @@ impl Api {
         let lock = self.review_insertions.of(&entry.review.namespace);
         let _turn = lock.lock().await;
         self.check_review_limit(entry, bytes).await?;
-        // The write fails if somebody has just approved the review that it replaces.
+        // The write fails if the replaced review has just been approved.
         for _ in 0..MAX_WRITE_ATTEMPTS {
             let others = self.replica.read(|state| entry.with_same_key(state));
             let mut writes = entry.replace(others);

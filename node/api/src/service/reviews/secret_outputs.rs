@@ -1,4 +1,4 @@
-//! Keeps a review from handing another namespace's sensitive outputs to somebody who may not read
+//! Keeps a review from handing another namespace's sensitive outputs to a caller who may not read
 //! them. A value that the stack already has needs no role, because its operators can read it there.
 
 use anneal_changes::inputs::{describe_output, describe_read};
@@ -45,7 +45,7 @@ impl Api {
                 } = read;
                 return Err(permission_denied(&format!(
                     "review {} takes a new sensitive output of stack {namespace}/{name}, so {action} \
-                     requires the operator role in namespace {namespace} too: ask somebody with \
+                     requires the operator role in namespace {namespace} too: ask a user with \
                      that role",
                     entry.review.id
                 )));

@@ -11,7 +11,7 @@ use tonic::Status;
 use super::store::Entry;
 use crate::service::Api;
 
-/// What is known about the stack that has a source's name.
+/// The known state of the stack that has a source's name.
 enum Source {
     Deleted,
     Present {
@@ -122,8 +122,8 @@ mod tests {
 
     use super::*;
 
-    /// Parses `NAME=JSON` pairs. The value `?` is unavailable, `*` is withheld, and a name that starts
-    /// with `secret` is sensitive.
+    /// Parses `NAME=JSON` pairs. The value `?` is unavailable, `*` is withheld, and a name that
+    /// starts with `secret` is sensitive.
     fn outputs(text: &str) -> SourceOutputs {
         let parse = |pair: &str| {
             let (name, value) = pair.split_once('=').unwrap();

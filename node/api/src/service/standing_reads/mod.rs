@@ -1,5 +1,5 @@
-//! Standing reads: the permission to plan a stack with the outputs of another namespace while nobody
-//! is asking, as `--when-out-of-date review` does.
+//! Standing reads: the permission to plan a stack with the outputs of another namespace without a
+//! request, as `--when-out-of-date review` does.
 //!
 //! An apply grants the read, and the cluster records the credential that had the role. A read ends
 //! when that credential is revoked or loses the role, or when the source's administrator ends it.

@@ -40,7 +40,7 @@ impl Lapse {
         };
         format!(
             "the cluster may not read the outputs of namespace {source} for stack {stack}, because \
-             {reason}: ask somebody with a role in both namespaces to apply {stack} again"
+             {reason}: ask a user with a role in both namespaces to apply {stack} again"
         )
     }
 }
@@ -92,7 +92,7 @@ impl ReaderRecord {
         reader_of(state, &self.key)
     }
 
-    /// Returns the read of the namespace `source` that was granted to stack `id`, even if it has ended.
+    /// Returns the read of the namespace `source` that stack `id` was granted, even an ended one.
     pub(super) fn read(&self, id: StackId, source: &str) -> Option<Read> {
         let Some(stored) = &self.stored else {
             return Some(Read {

@@ -69,7 +69,7 @@ fn wait_for(team: &Team, field: &str) -> String {
 }
 
 #[test]
-fn revocation_ends_the_read_until_somebody_with_access_applies() {
+fn revocation_ends_the_read_until_a_user_with_access_applies() {
     let team = start(2);
     let (job, id) = both_teams(&team, "job");
     job.ok(APPLY_APP);
