@@ -117,3 +117,57 @@ impl HttpBody for CountedBody {
         Poll::Ready(frame)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use futures_util::FutureExt as _;
+    use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+
+    use super::*;
+
+    /// Receives a request, passes its turn on, and then never responds, like a hung plan.
+    struct Hanging(UnboundedSender<Turn>);
+
+    impl Service<Request<Body>> for Hanging {
+        type Response = ();
+        type Error = Status;
+        type Future = BoxFuture<(), Status>;
+
+        fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn call(&mut self, request: Request<Body>) -> Self::Future {
+            let received = self.0.clone();
+            let (mut head, mut body) = request.into_parts();
+            Box::pin(async move {
+                let mut body = Pin::new(&mut body);
+                while poll_fn(|it| body.as_mut().poll_frame(it)).await.is_some() {}
+                received.send(head.extensions.remove().unwrap()).unwrap();
+                std::future::pending().await
+            })
+        }
+    }
+
+    #[test]
+    fn ended_turn_admits_the_next_upload_while_the_request_runs() {
+        let (sender, mut received) = unbounded_channel();
+        let mut service = LargeRequestLimit::new(Hanging(sender));
+        let mut calls = Vec::from_iter(
+            (0..=MAX_LARGE_REQUESTS)
+                .map(|_| service.call(Request::new(Body::new("a".repeat(LARGE_BYTES + 1))))),
+        );
+        let mut poll_all = || {
+            for call in &mut calls {
+                assert!(call.now_or_never().is_none());
+            }
+        };
+        poll_all();
+        assert_eq!(received.len(), MAX_LARGE_REQUESTS);
+        received.try_recv().unwrap().end();
+        poll_all();
+        assert_eq!(received.len(), MAX_LARGE_REQUESTS);
+    }
+}
