@@ -41,6 +41,7 @@ mod scrape;
 mod sign_on;
 mod stack_files;
 mod transport;
+mod trimming;
 mod waiting;
 mod watch;
 mod web;

@@ -14,6 +14,8 @@ pub(crate) const THING: &str = "rehearsal_thing";
 pub(crate) const LOGIN: &str = "rehearsal_login";
 /// Data source that has the arguments of the `archive` provider, but packs nothing.
 pub(crate) const ARCHIVE: &str = "archive_file";
+/// Like [`ARCHIVE`], under a name from which Anneal cannot tell that it writes a file.
+pub(crate) const BUILD: &str = "rehearsal_build";
 /// Resource type that imitates the legacy SDK, which treats null and the empty string as equal.
 pub(crate) const LEGACY_TYPE: &str = "rehearsal_old";
 
@@ -266,7 +268,9 @@ pub(crate) fn schemas(protocol: u32, extra_types: usize) -> ProviderSchema {
         plans_deletions: false,
     };
     if std::env::var_os("REHEARSAL_ARCHIVE").is_some() {
-        (schemas.data_sources).insert(ARCHIVE.to_owned(), archive_schema());
+        for name in [ARCHIVE, BUILD] {
+            (schemas.data_sources).insert(name.to_owned(), archive_schema());
+        }
     }
     if offers_login() {
         (schemas.data_sources).insert(LOGIN.to_owned(), login_schema());

@@ -29,7 +29,7 @@ use crate::fault::{IS_STOPPED, needs_schema_request};
 use crate::identity;
 use crate::lifecycle::Provider;
 use crate::login;
-use crate::schemas::{ARCHIVE, LOGIN, identity_schemas, schemas};
+use crate::schemas::{ARCHIVE, BUILD, LOGIN, identity_schemas, schemas};
 use crate::to_wire::{in_v5, in_v6};
 use crate::unary::call;
 
@@ -149,7 +149,7 @@ async fn handle(
                     state: login::log_in(message.config.as_ref()),
                     ..ReadDataSourceResponse::default()
                 }
-            } else if message.type_name == ARCHIVE {
+            } else if [ARCHIVE, BUILD].contains(&&*message.type_name) {
                 ReadDataSourceResponse {
                     state: crate::archive::write(message.config.as_ref()).and(message.config),
                     ..ReadDataSourceResponse::default()

@@ -31,6 +31,8 @@ pub fn head(path: &Path) -> (String, String) {
 const PROTECTED_NAMES: [&str; 2] = [".anneal", ".git"];
 
 const OUTSIDE: &str = "it lies outside the repository";
+const TOO_LARGE: &str = "it is too large to return, or for the namespace's max-storage; if the \
+    quota is the cause, raise it and apply again";
 
 /// The directory from which a configuration was uploaded.
 #[derive(Debug)]
@@ -85,7 +87,7 @@ impl Checkout {
             format!("{} stays on the cluster, because {reason}", printable(path))
         };
         let too_large = reply.unavailable.iter();
-        let mut warnings = Vec::from_iter(too_large.map(|path| warning(path, "it is too large")));
+        let mut warnings = Vec::from_iter(too_large.map(|path| warning(path, TOO_LARGE)));
         warnings.extend(reply.outside.iter().map(|path| warning(path, OUTSIDE)));
         for mut file in reply.files {
             if let Some(known) = self.returned.values().find(|it| it.digest == file.digest) {

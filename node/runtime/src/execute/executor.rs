@@ -141,11 +141,14 @@ impl Executor {
             if !self.wait_for_lease(&action).await {
                 return;
             }
-            if let Err(reason) = prepared {
-                let result = lock(&self.unprepared).failed(stack, reason, Instant::now());
-                self.report(&action, result, ReportedScope::default());
-                continue;
-            }
+            let _directory = match prepared {
+                Ok(directory) => directory,
+                Err(reason) => {
+                    let result = lock(&self.unprepared).failed(stack, reason, Instant::now());
+                    self.report(&action, result, ReportedScope::default());
+                    continue;
+                }
+            };
             if preflight::has_waited_too_long(&action.assignment, started_at.elapsed()) {
                 let result = outcome::declined(DeclineReason::Expired.to_string());
                 self.report(&action, result, ReportedScope::default());

@@ -46,7 +46,7 @@ use super::limits::{READ_TIMEOUT, ReadLimit, ReadLimits};
 use super::read_only::changed_results;
 use crate::execute::duplicates::DuplicateSearch;
 use crate::execute::request::ProviderEnv;
-use crate::execute::{host_files, runs};
+use crate::execute::{DirectoryGuard, host_files, runs};
 use crate::lease::Engine;
 
 /// How long a read waits for the lease. The leader's request may arrive before the engine's first
@@ -145,14 +145,14 @@ impl DriftReader {
     async fn serve_read(&self, instance: InstanceId, is_background: bool) -> (u64, RefreshOutcome) {
         // If the lease does not arrive in time, the read below fails and reports the reason.
         let _ = tokio::time::timeout(LEASE_WAIT_TIMEOUT, self.wait_for_lease()).await;
-        let resource = (self.replica).read(|state| Some(state.instance(instance)?.row.resource));
-        if let Some(resource) = resource
-            && let Err(reason) = host_files::prepare(&self.replica, &self.env, resource).await
-        {
-            let settled = self.settled(instance);
-            let last_change = settled.map_or(0, |settled| settled.last_change);
-            return (last_change, RefreshOutcome::Failed(reason));
-        }
+        let _directory = match self.prepare_directory(instance).await {
+            Ok(directory) => directory,
+            Err(reason) => {
+                let settled = self.settled(instance);
+                let last_change = settled.map_or(0, |settled| settled.last_change);
+                return (last_change, RefreshOutcome::Failed(reason));
+            }
+        };
         match self.settled(instance) {
             Ok(mut settled) => {
                 settled.is_background = is_background;
@@ -168,6 +168,23 @@ impl DriftReader {
             }
             Err(outcome) => (0, outcome),
         }
+    }
+
+    /// Restores the stack's working directory, if the read may open its files.
+    async fn prepare_directory(&self, instance: InstanceId) -> Result<DirectoryGuard, String> {
+        let placed = self.replica.read(|state| {
+            let resource = state.instance(instance)?.row.resource;
+            state.placement_host(resource).map(|_| resource)
+        });
+        let Some(resource) = placed else {
+            return Ok(None);
+        };
+        // The built-in `terraform_data` exists only in the state.
+        let settled = self.settled(instance);
+        if settled.is_ok_and(|settled| &*settled.definition.type_name == "terraform_data") {
+            return Ok(None);
+        }
+        host_files::prepare(&self.replica, &self.env, resource).await
     }
 
     /// Sends the result of a read to the leader. `last_change` is the index of the last entry that

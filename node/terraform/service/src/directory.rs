@@ -6,7 +6,8 @@
 //! ```text
 //! HOST_DIRECTORY/configurations/CLUSTER/NAMESPACE/STACK/
 //!     plan/           rebuilt for each plan from the upload and the generated files in apply/
-//!     previews/ID/    the files that the programs of a preview wrote, for its apply
+//!     plan-ID/        the same for a plan that finds plan/ in use, until that plan ends
+//!     previews/ID/    the files that a preview wrote, if its record has no room for them
 //!     staged/UPLOAD/  the changes to apply/ of a submitted plan, until the plan is committed
 //!     apply/          used by engines
 //!     retained/ID/    the files that a deleted stack left in apply/, or that an upload replaced or
@@ -15,7 +16,9 @@
 //!     stored.json     the bundles of the file store that apply/ contains
 //!     listing.json    the files that apply/ last had in common with the file store
 //!     destroyed.json  the stack whose destroy was requested; its events decide on the removal
-//!     lock            held during a plan
+//!     trimmed         says whether apply/ may lack uploaded files
+//!     lock            held while a plan uses plan/
+//!     usage.lock      held, and shared, by every plan, action and read
 //! ```
 //!
 //! `CLUSTER` is the id that the cluster had before any restore, so that a restore changes no path.
@@ -27,21 +30,27 @@
 //! revision's upload is moved from `staged/` to `apply/` if necessary. A rejected submission
 //! therefore never changes `apply/`, and a crash after the commit loses nothing.
 //!
-//! From feature level 4, the directory is a cache: see [`cache`].
+//! From feature level 4, the directory is a cache: see [`cache`]. An [`idle`] stack keeps only the
+//! files that the store cannot replace: see [`trim`].
 
 mod cache;
 mod copies;
 mod head;
+mod idle;
 mod layout;
 mod listing;
 mod outputs;
 mod owner;
+mod plan_copy;
 mod previews;
 mod space;
 mod storage;
 mod tree;
+mod trim;
 mod upkeep;
+mod usage;
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Component, Path, PathBuf};
@@ -49,16 +58,24 @@ use std::path::{Component, Path, PathBuf};
 use anneal_changes::configuration::{ConfigurationRequest, FileId, HOME_PLACEMENT};
 use anneal_changes::submission::{SubmitError, Unavailable};
 use anneal_proto::v1::{self, inventory_entry::Kind};
+use anneal_tf_modules::Config;
+use anneal_tf_plan::PlannedChanges;
 use anneal_tf_syntax::Diagnostic;
 
 pub use self::cache::Snapshot;
 use self::copies::{Copies, Staged, Upload};
 pub(crate) use self::head::Pin;
+pub use self::idle::{StackProgress, Trimmer};
 use self::layout::Layout;
 pub(crate) use self::outputs::stored_outputs;
+pub(crate) use self::previews::RecordedFile;
+use self::space::Room;
 use self::storage::StackKey;
+use self::tree::Entry;
 pub use self::upkeep::{Cleanup, WorkingDirectories};
+pub use self::usage::DirectoryInUse;
 use crate::files::UploadView;
+use crate::pin;
 
 pub(crate) struct WorkingDirectory<'a> {
     /// The path of the root module's directory during the plan.
@@ -74,8 +91,11 @@ pub(crate) struct WorkingDirectory<'a> {
     pub(crate) view: Option<UploadView>,
     /// Where the actions run that need this directory: on the stack's home, or on a named host.
     pub(crate) placement: &'a str,
-    /// By how many bytes the namespace's quota lets the stored files grow.
-    room: u64,
+    room: Room,
+    /// How many bytes of files a plan's record may hold.
+    record_room: u64,
+    /// Whether the plan must be repeated in `plan/`.
+    is_rejected: Cell<bool>,
     copies: Option<Copies<'a>>,
 }
 
@@ -99,17 +119,20 @@ impl<'a> WorkingDirectory<'a> {
             pin: None,
             view: None,
             placement: "",
-            room: 0,
+            room: Room::default(),
+            record_room: 0,
+            is_rejected: Cell::default(),
             copies: None,
         })
     }
 
-    /// Prepares the stack's working directory from the files uploaded with `request`. Blocks while
-    /// another plan of the same stack is using the directory.
+    /// Prepares the stack's working directory from the files uploaded with `request`. If another plan
+    /// is using `plan/`, prepares a temporary copy, unless this plan `waits`.
     pub(crate) fn uploaded(
         host_directory: &Path,
         request: &ConfigurationRequest<'a>,
         configuration: &'a v1::Configuration,
+        waits: bool,
     ) -> Result<Self, SubmitError> {
         let root = root_module(configuration)?;
         let inventory = configuration.inventory.as_ref();
@@ -142,7 +165,13 @@ impl<'a> WorkingDirectory<'a> {
                 .map_err(disk_error)?,
         };
         space::make_room(&host_directory, &directories, request.policy, &demand)?;
-        let room = space::room(request.policy, demand.stored);
+        let room = Room::of(request.policy, demand.stored);
+        // The client must be able to send the record back. Without a file store, a review must also
+        // fit into a log entry.
+        let record_room = match request.store {
+            Some(_) => previews::MAX_RECORDED_BYTES.min(request.limits.text_bytes as u64 / 4),
+            None => 0,
+        };
         let layout = Layout::new(root, inventory, request.stack.map(|stack| &*stack.head));
         let upload = Upload {
             stack: StackKey {
@@ -164,6 +193,7 @@ impl<'a> WorkingDirectory<'a> {
             sandbox: request.sandbox,
             executables: configuration.executables.iter().map(|it| &**it).collect(),
             store: request.store,
+            waits,
         };
         let mut pin = request.stack.and_then(|it| Pin::stored(&it.head));
         let has_home = request.store.is_some_and(|store| store.home.is_some());
@@ -202,6 +232,8 @@ impl<'a> WorkingDirectory<'a> {
             pin,
             placement: request.store.map_or(request.host, |_| HOME_PLACEMENT),
             room,
+            record_room,
+            is_rejected: Cell::default(),
             copies: Some(copies),
         })
     }
@@ -211,6 +243,28 @@ impl<'a> WorkingDirectory<'a> {
     pub(crate) fn copies(&self) -> Option<(&str, &str)> {
         let copies = self.copies.as_ref()?;
         copies.plan.to_str().zip(copies.apply.to_str())
+    }
+
+    /// Returns whether the plan runs in a temporary copy, because another plan is using `plan/`.
+    pub(crate) fn is_temporary(&self) -> bool {
+        self.copies.as_ref().is_some_and(Copies::is_temporary)
+    }
+
+    /// Asks for the plan to be repeated in `plan/`, and returns the error that ends this attempt.
+    pub(crate) fn reject_temporary_copy(&self) -> SubmitError {
+        self.is_rejected.set(true);
+        SubmitError::Internal("the plan depends on the path of its temporary directory".to_owned())
+    }
+
+    /// Returns whether [`Self::reject_temporary_copy`] was called.
+    pub(crate) fn is_rejected(&self) -> bool {
+        self.is_rejected.get()
+    }
+
+    /// Returns whether actions need this plan's upload, because the store has lost files that were
+    /// trimmed from `apply/`.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        self.copies.as_ref().is_some_and(|it| it.is_incomplete)
     }
 
     /// Returns the host on which the stack was last applied, if the files from that apply are not
@@ -279,24 +333,59 @@ impl<'a> WorkingDirectory<'a> {
         ))
     }
 
-    /// Carries the files that the preview with `seed` has written over to that preview's apply.
-    /// Returns the digest of the written files. An apply passes the `reviewed` digest.
-    pub(crate) fn carry_preview(
+    /// Returns whether the plan's providers have written to the plan's copy.
+    pub(crate) fn has_written_files(&self) -> Result<bool, SubmitError> {
+        let written = self.copies.as_ref().map(|it| it.plan_files().written());
+        let written = written.transpose().map_err(disk_error)?;
+        Ok(written.is_some_and(|entries| !entries.is_empty()))
+    }
+
+    /// Keeps the files that the preview with `seed` has written, for that preview's apply. Returns
+    /// the files for the record, and a digest of all written files if the preview runs programs.
+    pub(crate) fn save_preview(
+        &self,
+        config: &Config,
+        plan: &PlannedChanges,
+        seed: &[u8],
+    ) -> Result<(Vec<RecordedFile>, String), SubmitError> {
+        let runs_programs = pin::warn_about_programs(config, plan).is_some();
+        let save = |copies: &Copies<'_>| {
+            let files = copies.plan_files();
+            let written = files.written()?;
+            // The apply builds the same archives again.
+            let archives = outputs::of_plan(plan, &copies.layout().root);
+            let is_needed = written.iter().any(|(path, entry)| {
+                runs_programs || (*entry != Entry::Directory && !archives.contains(path))
+            });
+            if !is_needed {
+                return Ok(Default::default());
+            }
+            let recorded = files.save(&preview_id(seed), &written, self.record_room)?;
+            let digest = runs_programs.then(|| files.digest(&written)).transpose()?;
+            Ok((recorded, digest.unwrap_or_default()))
+        };
+        let saved = self.copies.as_ref().map(save).transpose();
+        Ok(saved.map_err(disk_error)?.unwrap_or_default())
+    }
+
+    /// Gives an apply the files of its preview, given the results of [`Self::save_preview`]. Returns
+    /// the digest of the files that the apply then has.
+    pub(crate) fn restore_preview(
         &self,
         seed: &[u8],
-        reviewed: Option<&str>,
+        recorded: &[RecordedFile],
+        digest: &str,
     ) -> Result<String, SubmitError> {
-        let Some(copies) = &self.copies else {
-            return Ok(String::new());
+        let restore = |copies: &Copies<'_>| {
+            let files = copies.plan_files();
+            if files.restore(&preview_id(seed), recorded)? || digest.is_empty() {
+                return Ok(digest.to_owned());
+            }
+            // The programs may have written the same files again.
+            files.digest(&files.written()?)
         };
-        let is_kept = copies
-            .carry_preview(seed, reviewed.is_some())
-            .map_err(disk_error)?;
-        match reviewed {
-            Some(digest) if is_kept || digest.is_empty() => Ok(digest.to_owned()),
-            None if !is_kept => Ok(String::new()),
-            _ => copies.written_digest().map_err(disk_error),
-        }
+        let restored = self.copies.as_ref().map(restore).transpose();
+        Ok(restored.map_err(disk_error)?.unwrap_or_default())
     }
 
     /// Copies the uploaded and generated files to `staged/`, and returns a `Pin` that identifies
@@ -304,13 +393,15 @@ impl<'a> WorkingDirectory<'a> {
     /// them to `apply/`. Also returns the new bundle of the file store, if there is one.
     pub(crate) fn stage(
         &self,
+        plan: &PlannedChanges,
         has_actions: bool,
         has_destroy_provisioner: bool,
     ) -> Result<Option<(Pin, Option<FileId>)>, SubmitError> {
         let Some(copies) = &self.copies else {
             return Ok(None);
         };
-        let staged = copies.stage(has_actions, has_destroy_provisioner, self.room);
+        let outputs = outputs::of_plan(plan, &copies.layout().root);
+        let staged = copies.stage(has_actions, has_destroy_provisioner, outputs, self.room);
         let Staged { upload, bundle } = staged.map_err(disk_error)?;
         let host = self.placement.to_owned();
         Ok(Some((Pin { host, upload }, bundle)))
@@ -342,6 +433,10 @@ impl<'a> WorkingDirectory<'a> {
         let marked = self.copies.as_ref().map_or(Ok(()), Copies::mark_destroyed);
         marked.map_err(disk_error)
     }
+}
+
+fn preview_id(seed: &[u8]) -> String {
+    blake3::hash(seed).to_string()
 }
 
 /// Returns the path of the root module, or `None` if the root module is the top directory.

@@ -57,7 +57,9 @@ pub use anneal_terraform::{kill_abandoned_programs, plugin_memory};
 use anneal_tf_plan_io::providers::PluginPool;
 
 use crate::directory::WorkingDirectory;
-pub use crate::directory::{Cleanup, Snapshot, WorkingDirectories};
+pub use crate::directory::{
+    Cleanup, DirectoryInUse, Snapshot, StackProgress, Trimmer, WorkingDirectories,
+};
 use crate::edits::Edit;
 pub use crate::late::{LateInputs, Runs, SharedValues, SharingError};
 use crate::problems::Failure;
@@ -78,6 +80,7 @@ pub struct Configurations {
     pool: PluginPool,
     late: Option<Arc<LateInputs>>,
     peers: Option<Arc<dyn PluginPeers>>,
+    on_upload: Box<dyn Fn() + Send + Sync>,
 }
 
 impl Configurations {
@@ -88,6 +91,7 @@ impl Configurations {
             pool,
             late: None,
             peers: None,
+            on_upload: Box::new(|| ()),
         }
     }
 
@@ -95,6 +99,13 @@ impl Configurations {
     #[must_use]
     pub fn with_peers(mut self, peers: Arc<dyn PluginPeers>) -> Self {
         self.peers = Some(peers);
+        self
+    }
+
+    /// Sets a function to call whenever a plan has written its upload to disk.
+    #[must_use]
+    pub fn on_upload(mut self, listener: impl Fn() + Send + Sync + 'static) -> Self {
+        self.on_upload = Box::new(listener);
         self
     }
 
@@ -148,52 +159,79 @@ impl Configurations {
         self.in_directory(request, configuration, |run| {
             run::Run {
                 is_display_only,
-                import,
+                import: import.clone(),
                 ..run
             }
             .execute()
         })?
     }
 
-    /// Prepares and locks the working directory, and calls `job` with an ordinary run there.
+    /// Prepares the working directory, and calls `job` with an ordinary run there. If that run rejects
+    /// its temporary copy, waits for the stack's other plan, and calls `job` again.
     fn in_directory<T>(
         &self,
         request: &ConfigurationRequest<'_>,
         configuration: &v1::Configuration,
-        job: impl FnOnce(run::Run<'_>) -> T,
+        job: impl Fn(run::Run<'_>) -> T,
     ) -> Result<T, SubmitError> {
+        let mut waits = false;
+        loop {
+            let directory = self.prepare_directory(request, configuration, waits)?;
+            let result = job(self.ordinary_run(request, configuration, &directory));
+            if !directory.is_rejected() {
+                return Ok(result);
+            }
+            waits = true;
+        }
+    }
+
+    fn prepare_directory<'a>(
+        &self,
+        request: &ConfigurationRequest<'a>,
+        configuration: &'a v1::Configuration,
+        waits: bool,
+    ) -> Result<WorkingDirectory<'a>, SubmitError> {
         let host_directory = &self.settings.host_directory;
         request
             .sandbox
             .user()
             .map_err(|failure| SubmitError::Argument(failure.message))?;
-        let directory = match configuration.local_directory.is_empty() {
-            true => WorkingDirectory::uploaded(host_directory, request, configuration)?,
-            false if self.settings.allows_local_directory => {
-                request
-                    .policy
-                    .check_host_access("a directory on the member's host")?;
-                WorkingDirectory::local(configuration)?
-            }
-            false => {
-                let reason = "this member does not accept `local_directory`; upload the files";
-                return Err(SubmitError::Argument(reason.to_owned()));
-            }
-        };
+        if configuration.local_directory.is_empty() {
+            let directory =
+                WorkingDirectory::uploaded(host_directory, request, configuration, waits)?;
+            (self.on_upload)();
+            return Ok(directory);
+        }
+        if !self.settings.allows_local_directory {
+            let reason = "this member does not accept `local_directory`; upload the files";
+            return Err(SubmitError::Argument(reason.to_owned()));
+        }
+        request
+            .policy
+            .check_host_access("a directory on the member's host")?;
+        WorkingDirectory::local(configuration)
+    }
+
+    fn ordinary_run<'a>(
+        &'a self,
+        request: &'a ConfigurationRequest<'a>,
+        configuration: &'a v1::Configuration,
+        directory: &'a WorkingDirectory<'a>,
+    ) -> run::Run<'a> {
+        let host_directory = &self.settings.host_directory;
         let roots = [&*directory.plan_root, directory.apply_root.as_ref()];
-        let run = run::Run {
+        run::Run {
             files: FileAccess::new(request.sandbox.clone(), host_directory, &roots),
             request,
             configuration,
-            directory: &directory,
+            directory,
             host_directory,
             pool: &self.pool,
             late: self.late.as_deref(),
             peers: self.peers.clone(),
             is_display_only: false,
             import: None,
-        };
-        Ok(job(run))
+        }
     }
 }
 

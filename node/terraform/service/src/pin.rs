@@ -45,15 +45,17 @@ pub(crate) fn storing_path<'a>(
     plan: &'a PlannedChanges,
     apply_top: &'a str,
 ) -> impl Iterator<Item = &'a InstanceAddress> {
-    fn contains(value: &Value, path: &str) -> bool {
-        value.as_str().is_some_and(|text| text.contains(path))
-            || value.children().any(|child| contains(child, path))
-    }
     let instances = plan.configs.iter();
     let found = instances.filter(move |(address, value)| {
-        address.resource.mode == ResourceMode::Managed && contains(value, apply_top)
+        address.resource.mode == ResourceMode::Managed && contains_text(value, apply_top)
     });
     found.map(|(address, _)| address)
+}
+
+/// Returns whether any string in `value` contains `text`.
+pub(crate) fn contains_text(value: &Value, text: &str) -> bool {
+    value.as_str().is_some_and(|string| string.contains(text))
+        || value.children().any(|child| contains_text(child, text))
 }
 
 /// Warns that the plan depends on a program that sees the upload instead of the user's checkout.

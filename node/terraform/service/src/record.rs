@@ -19,6 +19,7 @@ use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::{Name, Value, json};
 use prost::Message;
 
+use crate::directory::RecordedFile;
 use crate::stored::Stored;
 
 /// The planner's record of a plan, together with the values that only a configuration needs.
@@ -64,6 +65,9 @@ pub(crate) struct RunRecord {
     /// The digest of the files that the preview's programs wrote. Empty if there are none.
     #[prost(string, tag = "41")]
     pub(crate) written_files: String,
+    /// The files that the preview's data sources wrote, unless they stay on the host that planned.
+    #[prost(message, repeated, tag = "42")]
+    pub(crate) preview_files: Vec<RecordedFile>,
 }
 
 impl Record {
@@ -333,6 +337,7 @@ pub(crate) fn digest_inputs(
         extra_documents: Vec::new(),
         allows_partial_json: false,
         repeats_plan: false,
+        is_discarded: false,
         accept_changes: false,
         is_auto_approved: false,
         hides_sensitive_output: false,

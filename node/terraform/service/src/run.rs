@@ -11,6 +11,7 @@ mod planned_outputs;
 mod refresh;
 mod reuse;
 mod source;
+mod temporary_copy;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -205,6 +206,14 @@ impl Run<'_> {
         diagnostics.extend(found.into_iter().chain(sources.take_warnings()));
         let plan = plan.filter(|_| !has_errors(diagnostics));
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
+        diagnostics.extend(self.check_temporary_copy(&plan, reviewed.is_some())?);
+        self.carry_written_files(
+            &loaded.config,
+            &plan,
+            &mut record,
+            reviewed,
+            repeated.as_ref(),
+        )?;
         record.run.data_sources = recorder.results.take();
         // If planning has to be retried, the next attempt reuses the data source results. Pass no
         // results if there were warnings, because only a real read reports the warnings again.
@@ -272,14 +281,6 @@ impl Run<'_> {
             && late.is_none()
             && !self.configuration.moves_identity
             && publishing.after == Destination::load(&stored.stack.parameters);
-        if let Some(repeated) = repeated.as_ref().filter(|_| reviewed.is_none()) {
-            (record.run.written_files).clone_from(&repeated.run.written_files);
-        } else if reviewed.is_some()
-            || (!self.is_speculative() && pin::warn_about_programs(&loaded.config, &plan).is_some())
-        {
-            let expected = reviewed.map(|reviewed| reviewed.run.written_files.as_str());
-            record.run.written_files = self.directory.carry_preview(&record.seed(), expected)?;
-        }
         let (mut document, mut resources) = (Vec::new(), Vec::new());
         let (mut extra_documents, mut reusable) = (Vec::new(), None);
         let mut secrets = document::quoted_secrets(&plan, context, stored);
@@ -290,7 +291,7 @@ impl Run<'_> {
             // No other plan may use these processes, and the engine is about to start its own.
             plugins.stop_on_drop();
             self.approve(&plan, &record, reviewed)?;
-            self.stage_directory(&loaded.config, changes.as_mut())?;
+            self.stage_directory(&loaded.config, &plan, changes.as_mut())?;
             if let Some((inputs, settings)) = self.late.zip(late) {
                 let header = self.request.header;
                 inputs.keep(&settings, &header.namespace, &header.name, ephemeral)?;
@@ -438,7 +439,7 @@ impl Run<'_> {
                 let plugins = self
                     .pool
                     .plugins(&requirements, &BTreeMap::new(), &options)?;
-                if self.request.credentials.is_some() {
+                if self.request.credentials.is_some() || self.directory.is_temporary() {
                     plugins.stop_on_drop();
                 }
                 let context = self.context(config, &plugins, host);
@@ -450,7 +451,7 @@ impl Run<'_> {
         let mut earlier = stored.programs(&state);
         skipped.add_programs(&mut earlier);
         let plugins = self.pool.plugins(&requirements, &earlier, &options)?;
-        if self.request.credentials.is_some() {
+        if self.request.credentials.is_some() || self.directory.is_temporary() {
             plugins.stop_on_drop();
         }
         plugins.start_all();

@@ -78,15 +78,13 @@ impl PlanArgs {
             ));
         }
         let allows_partial_json = ctx.has_endpoints() && change.is_repeatable();
-        if let Some(settings) = change
-            .request
-            .header
-            .configuration
-            .as_mut()
-            .filter(|_| out.is_some())
-        {
-            settings.extra_documents = vec![Kind::ShowJson.into(), Kind::Messages.into()];
-            settings.allows_partial_json = allows_partial_json;
+        if let Some(settings) = &mut change.request.header.configuration {
+            if out.is_some() {
+                settings.extra_documents = vec![Kind::ShowJson.into(), Kind::Messages.into()];
+                settings.allows_partial_json = allows_partial_json;
+            } else {
+                settings.is_discarded = true;
+            }
         }
         change.files.request_with_plans(&mut change.request);
         change.request.header.downstream = self.downstream();

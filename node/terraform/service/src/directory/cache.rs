@@ -8,6 +8,7 @@
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::listing::{Collector, Listing, Stored};
 use super::owner;
+use super::space::Room;
 use super::storage::{
     APPLY, LISTING, MANIFEST, MARKER, Manifest, PLAN, STAGED, StackKey, Storage, read_json,
     write_json,
@@ -64,6 +66,13 @@ pub(super) struct Cache<'a> {
 impl Cache<'_> {
     /// Brings `apply/` up to date with `store`. Does nothing if the stack has no home.
     pub(super) fn update(&self, store: &DirectoryStore) -> io::Result<()> {
+        // The store may no longer have the trimmed files of an outdated directory.
+        self.catch_up(store)?;
+        self.refill(store)
+    }
+
+    /// Like [`Self::update`], but a trimmed directory stays trimmed.
+    pub(super) fn catch_up(&self, store: &DirectoryStore) -> io::Result<()> {
         if self.is_current(store)? {
             return Ok(());
         }
@@ -115,13 +124,15 @@ impl Cache<'_> {
         if let Some(_lock) = self.storage.try_lock_plan()? {
             tree::remove(&self.storage.path(PLAN))?;
         }
-        self.update(store)
+        self.catch_up(store)
     }
 
     /// Returns whether `apply/` has nothing that is not stored.
     pub(super) fn is_stored(&self) -> io::Result<bool> {
         let entries = owner::run_as(self.sandbox, || tree::scan(&self.storage.path(APPLY)))?;
-        Ok(self.marker()?.is_some() && self.known()?.tree() == entries)
+        let known = self.known()?.tree();
+        let is_known = |(path, entry)| known.get(path) == Some(entry);
+        Ok(self.marker()?.is_some() && entries.iter().all(is_known))
     }
 
     fn is_current(&self, store: &DirectoryStore) -> io::Result<bool> {
@@ -136,7 +147,7 @@ impl Cache<'_> {
         )
     }
 
-    fn update_locked(&self, store: &DirectoryStore) -> io::Result<()> {
+    pub(super) fn update_locked(&self, store: &DirectoryStore) -> io::Result<()> {
         let Some(home) = &store.home else {
             return Ok(());
         };
@@ -168,6 +179,7 @@ impl Cache<'_> {
             marker.lacks_temporary = temporary.keys().any(|path| !files.contains_key(path));
             marker.fingerprint.clear();
             self.remember(listing)?;
+            self.storage.mark_used()?;
         }
         match position.filter(|_| has_snapshot) {
             Some(position) => drop(marker.snapshots.drain(..position)),
@@ -182,12 +194,13 @@ impl Cache<'_> {
     pub(super) fn capture(
         &self,
         read: impl Fn() -> io::Result<DirectoryStore>,
-        room: impl FnOnce() -> io::Result<u64>,
+        room: impl FnOnce() -> io::Result<Room>,
         record: impl FnOnce(Snapshot) -> io::Result<()>,
     ) -> io::Result<Vec<String>> {
         let _lock = self.storage.lock_cache()?;
         let store = read()?;
         self.update_locked(&store)?;
+        self.refill_locked(&store)?;
         let Some(manifest) = self.manifest()? else {
             return Ok(Vec::new());
         };
@@ -319,7 +332,14 @@ impl Cache<'_> {
                 owner::run_as(sandbox, || tree::remove_unless_filled(&apply.join(path)))?;
             }
         }
+        let mut trimmed = BTreeSet::new();
+        if storage.is_trimmed()? {
+            trimmed = target.manifest.trimmable();
+        }
         for (path, stored) in &target.entries {
+            if trimmed.contains(&**path) && !existing.contains_key(path) {
+                continue;
+            }
             let is_present = existing.contains_key(path) && known.entries.get(path) == Some(stored);
             if !is_present {
                 self.write(store, &apply, path, stored)?;
@@ -335,7 +355,7 @@ impl Cache<'_> {
         Ok(target)
     }
 
-    fn write(
+    pub(super) fn write(
         &self,
         store: &DirectoryStore,
         apply: &Path,

@@ -1,5 +1,5 @@
-//! Prepares `plan/`, the copy of a stack's files in which plans run. After a plan, stages the files
-//! that differ from `apply/`, the copy in which actions run.
+//! Prepares `plan/`, the copy of a stack's files in which plans run, or a temporary copy in its place.
+//! After a plan, stages the files that differ from `apply/`, the copy in which actions run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -8,7 +8,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anneal_changes::configuration::{DirectoryStore, FileId};
 use anneal_definition::Files;
-use anneal_file_lock::FileLock;
 use anneal_proto::v1;
 use anneal_provider_core::Sandbox;
 use anneal_provider_core::activity;
@@ -18,7 +17,10 @@ use super::head::Pin;
 use super::layout::Layout;
 use super::listing::{Collector, Listing, PlannedFrom};
 use super::owner;
-use super::storage::{APPLY, FileMetadata, Manifest, PLAN, StackKey, Storage, file_hasher};
+use super::plan_copy::{LastPlan, PlanCopy};
+use super::previews::PlanFiles;
+use super::space::Room;
+use super::storage::{APPLY, FileMetadata, Manifest, StackKey, Storage, file_hasher};
 use super::tree::{self, Entry, Stamps, Tree, digest};
 
 /// The old path and the entry of each part of `apply/` that is kept, by its new path.
@@ -41,6 +43,8 @@ pub(super) struct Upload<'a> {
     pub(super) executables: BTreeSet<&'a str>,
     /// `None` if the cluster has no file store.
     pub(super) store: Option<&'a DirectoryStore>,
+    /// Whether to wait for `plan/`, instead of using a temporary copy.
+    pub(super) waits: bool,
 }
 
 /// The files that a plan has staged.
@@ -70,11 +74,13 @@ pub(super) struct Copies<'a> {
     /// The entries of `plan/` before the plan started.
     prepared: Tree,
     prepared_stamps: Stamps,
-    _lock: FileLock,
+    /// Whether `apply/` lacks trimmed files that no member has any longer.
+    pub(super) is_incomplete: bool,
+    copy: PlanCopy,
 }
 
 impl<'a> Copies<'a> {
-    /// Locks the `plan/` directory and rebuilds it from the files in `upload`.
+    /// Selects the plan's directory, and rebuilds it from the files in `upload`.
     ///
     /// `pin` identifies the files of the stack's current revision. Pass `None` unless those files
     /// are on this host or in the file store.
@@ -84,14 +90,19 @@ impl<'a> Copies<'a> {
         mut pin: Option<&Pin>,
     ) -> io::Result<Self> {
         let sandbox = upload.sandbox;
-        let waiting = activity::begin("waiting for another plan of this stack");
-        let lock = storage.lock_plan()?;
-        drop(waiting);
+        let plan = LastPlan {
+            root: upload.layout.root.clone(),
+            bytes: upload.files.values().map(|file| file.len() as u64).sum(),
+        };
+        let copy = PlanCopy::acquire(&storage, &plan, upload.waits)?;
+        let mut is_incomplete = false;
         let _operation = activity::begin("preparing the working directory");
         if let Some(store) = upload.store.filter(|store| store.home.is_some()) {
-            let updated = upload.cache(&storage).update(store);
+            let cache = upload.cache(&storage);
             // If no member has the files, the plan reports their loss and starts afresh.
-            pin = tree::if_exists(updated)?.and(pin);
+            pin = tree::if_exists(cache.catch_up(store))?.and(pin);
+            // The upload replaces trimmed files, so their loss need not cost the generated files.
+            is_incomplete = tree::if_exists(cache.refill(store))?.is_none();
         } else if let Some(pin) = pin {
             storage.install(&pin.upload, upload.stack.id, sandbox)?;
         }
@@ -99,7 +110,7 @@ impl<'a> Copies<'a> {
         let is_usable = pin.is_some() && storage.path(APPLY).is_dir();
         let previous = storage.manifest()?;
         let mut copies = Self {
-            plan: storage.path(PLAN),
+            plan: copy.path.clone(),
             apply: storage.path(APPLY),
             manifest: upload.manifest(),
             previous: previous.filter(|it| is_usable && it.stack == upload.stack),
@@ -111,7 +122,8 @@ impl<'a> Copies<'a> {
             touched: BTreeSet::new(),
             prepared: Tree::new(),
             prepared_stamps: Stamps::new(),
-            _lock: lock,
+            is_incomplete,
+            copy,
         };
         owner::create(&copies.plan, sandbox)?;
         let known = copies.upload.cache(&copies.storage).known()?;
@@ -139,33 +151,17 @@ impl<'a> Copies<'a> {
         }
     }
 
-    /// Saves the files that a preview has written, or restores those files for the preview's apply.
-    pub(super) fn carry_preview(&self, seed: &[u8], is_apply: bool) -> io::Result<bool> {
-        let (id, sandbox) = (blake3::hash(seed).to_string(), self.upload.sandbox);
-        if is_apply {
-            self.storage.restore_preview(&id, &self.prepared, sandbox)
-        } else {
-            self.storage.save_preview(&id, &self.prepared, sandbox)
+    pub(super) fn plan_files(&self) -> PlanFiles<'_> {
+        PlanFiles {
+            storage: &self.storage,
+            top: &self.plan,
+            before: &self.prepared,
+            sandbox: self.upload.sandbox,
         }
     }
 
-    /// Hashes the names and contents of the files that this plan has written, except for Python's
-    /// bytecode, which contains timestamps.
-    pub(super) fn written_digest(&self) -> io::Result<String> {
-        let sandbox = self.upload.sandbox;
-        owner::run_as(sandbox, || {
-            let mut hasher = blake3::Hasher::new();
-            for (path, entry) in tree::scan(&self.plan)? {
-                if matches!(entry, Entry::File { .. })
-                    && self.prepared.get(&path) != Some(&entry)
-                    && !path.iter().any(|part| part == "__pycache__")
-                {
-                    let content = digest(&self.plan.join(&path), sandbox)?;
-                    hasher.update(format!("{}\0{content}", path.display()).as_bytes());
-                }
-            }
-            Ok(hasher.finalize().to_string())
-        })
+    pub(super) fn is_temporary(&self) -> bool {
+        self.copy.is_temporary()
     }
 
     /// Returns whether `apply/` contains the files of the stack's earlier applies.
@@ -414,14 +410,15 @@ impl<'a> Copies<'a> {
     }
 
     /// Copies the uploaded and generated files to `staged/` and to the file store, where generated
-    /// files may grow by `room` bytes. If `apply/` already has the same files, copies nothing and
+    /// files may grow by `room`. `outputs` are those of the plan. If `apply/` already has the same files, copies nothing and
     /// returns the existing id. New modification times count only if the plan `has_actions`, because
     /// a new id needs a revision.
     pub(super) fn stage(
         &self,
         has_actions: bool,
         has_destroy_provisioner: bool,
-        room: u64,
+        outputs: BTreeSet<PathBuf>,
+        room: Room,
     ) -> io::Result<Staged> {
         let previous = self.previous.as_ref();
         let is_clean = self.upload.is_clean && has_actions;
@@ -430,6 +427,8 @@ impl<'a> Copies<'a> {
         let (mut entries, stamps) = owner::run_as(sandbox, || tree::scan_stamped(&self.plan))?;
         let is_as_prepared = |path: &Path| stamps.get(path) == self.prepared_stamps.get(path);
         let mut manifest = self.manifest.clone();
+        manifest.outputs.extend(outputs);
+        manifest.has_private_umask = sandbox.has_user() && !manifest.outputs.is_empty();
         if !has_actions {
             for path in manifest.take_temporary().keys() {
                 entries.remove(path);
@@ -476,7 +475,9 @@ impl<'a> Copies<'a> {
                     || manifest.temporary.contains_key(path)
             });
             is_changed |= has_actions && previous.metadata != self.manifest.metadata;
-            if !is_changed && !self.upload.store.map_or(Ok(false), lacks_upload)? {
+            is_changed |= has_actions && !manifest.outputs.is_subset(&previous.outputs);
+            is_changed |= has_actions && manifest.has_private_umask != previous.has_private_umask;
+            if !is_changed && !self.has_files_to_store(&manifest, &whole, room)? {
                 let upload = previous.id.clone();
                 return Ok(Staged {
                     upload,
@@ -497,7 +498,8 @@ impl<'a> Copies<'a> {
             is_idle: !has_actions,
             ..manifest
         };
-        self.storage.stage(&manifest, &entries, sandbox)?;
+        self.storage
+            .stage(&manifest, &self.plan, &entries, sandbox)?;
         let upload = manifest.id.clone();
         let Some(store) = self.upload.store else {
             return Ok(Staged {
@@ -532,6 +534,27 @@ impl<'a> Copies<'a> {
         });
         let bundle = Some(listing.commit(&*store.files)?);
         Ok(Staged { upload, bundle })
+    }
+
+    /// Returns whether the store needs an upload although `entries` have not changed. This includes
+    /// generated files for which the quota had no room before.
+    fn has_files_to_store(
+        &self,
+        manifest: &Manifest,
+        entries: &Tree,
+        room: Room,
+    ) -> io::Result<bool> {
+        let Some(store) = self.upload.store else {
+            return Ok(false);
+        };
+        let known = self.upload.cache(&self.storage).known()?;
+        let local = known.unstorable(manifest, entries, room);
+        let has_new_room = entries.iter().any(|(path, entry)| {
+            matches!(entry, Entry::File { .. })
+                && !known.entries.contains_key(path)
+                && !local.contains(&**path)
+        });
+        Ok(has_new_room || lacks_upload(store)?)
     }
 
     /// Returns whether the entry at `path` in `plan/` still equals the entry that was copied from
@@ -618,6 +641,7 @@ impl Upload<'_> {
             root: self.layout.root.clone(),
             files: files.collect(),
             stack: self.stack.clone(),
+            outputs: self.outputs.clone(),
             ..Manifest::default()
         }
     }

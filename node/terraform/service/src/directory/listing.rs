@@ -11,6 +11,7 @@ use anneal_provider_core::Sandbox;
 use serde::{Deserialize, Serialize};
 
 use super::owner;
+use super::space::Room;
 use super::storage::Manifest;
 use super::tree::{self, Entry, Stamp, Stamps, Tree};
 
@@ -103,8 +104,7 @@ pub(super) struct Collector<'a> {
     pub(super) known: &'a Listing,
     /// Returns whether a file certainly has the content that `known` lists, and need not be read.
     pub(super) is_verified: &'a dyn Fn(&Path, FileId) -> bool,
-    /// By how many bytes the namespace's quota lets the generated files grow.
-    pub(super) room: u64,
+    pub(super) room: Room,
 }
 
 impl Collector<'_> {
@@ -115,30 +115,15 @@ impl Collector<'_> {
         entries: &Tree,
         top: impl Fn(&Path) -> &'t Path,
     ) -> io::Result<Listing> {
-        let mut budget =
-            (self.known.generated_bytes().saturating_add(self.room)).min(MAX_GENERATED_BYTES);
+        let local = self.known.unstorable(&manifest, entries, self.room);
         let mut listing = Listing {
             manifest,
             ..Listing::default()
         };
-        // Small files come first, so that a build's output cannot displace a key.
-        let mut entries = Vec::from_iter(entries);
-        entries.sort_by_key(|(_, entry)| size(entry));
         for (path, entry) in entries {
-            let uploaded = listing.manifest.files.contains_key(path);
-            let is_unchanged =
-                self.known.entries.get(path).map(Stored::entry).as_ref() == Some(entry);
-            let bytes = size(entry);
-            let fits = if uploaded {
-                bytes <= MAX_GENERATED_BYTES || is_unchanged
-            } else {
-                bytes <= budget.min(MAX_FILE_BYTES)
-            };
-            let has_text_target = !matches!(entry, Entry::Link(it) if it.to_str().is_none());
-            if !(fits && has_text_target && path.to_str().is_some()) {
+            if local.contains(&**path) {
                 listing.local_files.insert(path.display().to_string());
             } else if let Some(stored) = tree::if_exists(self.store(top(path), path, entry))? {
-                budget -= if uploaded { 0 } else { bytes };
                 listing.entries.insert(path.clone(), stored);
             }
         }
@@ -274,9 +259,61 @@ impl Listing {
         self
     }
 
-    fn generated_bytes(&self) -> u64 {
+    /// Returns which of `entries` cannot be stored in a listing that follows this one.
+    pub(super) fn unstorable<'t>(
+        &self,
+        manifest: &Manifest,
+        entries: &'t Tree,
+        room: Room,
+    ) -> BTreeSet<&'t Path> {
+        let mut local = BTreeSet::new();
+        let mut generated = Vec::new();
+        for (path, entry) in entries {
+            let has_text_target = !matches!(entry, Entry::Link(it) if it.to_str().is_none());
+            let is_unchanged = self.entries.get(path).map(Stored::entry).as_ref() == Some(entry);
+            if !has_text_target || path.to_str().is_none() {
+                local.insert(&**path);
+            } else if !manifest.files.contains_key(path) {
+                generated.push((size(entry), &**path));
+            } else if size(entry) > MAX_GENERATED_BYTES && !is_unchanged {
+                local.insert(&**path);
+            }
+        }
+        // Small files come first, so that a build's output cannot displace a key.
+        generated.sort_unstable();
+        let mut fill = |wants_outputs: bool, growth: u64, limit: u64| {
+            let is_wanted = |path: &Path| manifest.outputs.contains(path) == wants_outputs;
+            let before = self.generated_bytes(is_wanted);
+            let budget = before.saturating_add(growth).min(limit);
+            let mut used = 0;
+            for &(bytes, path) in generated.iter().filter(|(_, path)| is_wanted(path)) {
+                if bytes <= (budget - used).min(MAX_FILE_BYTES) {
+                    used += bytes;
+                } else {
+                    local.insert(path);
+                }
+            }
+            (used, used.saturating_sub(before))
+        };
+        let (used, growth) = fill(true, room.outputs, MAX_GENERATED_BYTES);
+        fill(
+            false,
+            room.others.saturating_sub(growth),
+            MAX_GENERATED_BYTES - used,
+        );
+        local
+    }
+
+    fn generated_bytes(&self, is_wanted: impl Fn(&Path) -> bool) -> u64 {
         let entries = self.entries.iter();
-        let generated = entries.filter(|(path, _)| !self.manifest.files.contains_key(*path));
+        let generated =
+            entries.filter(|(path, _)| is_wanted(path) && !self.manifest.files.contains_key(*path));
         generated.filter_map(|(_, it)| Some(it.file()?.1)).sum()
+    }
+
+    /// Returns the size of all listed files.
+    pub(super) fn bytes(&self) -> u64 {
+        let files = self.entries.values().filter_map(Stored::file);
+        files.map(|(_, bytes)| bytes).sum()
     }
 }

@@ -9,11 +9,16 @@ use anneal_changes::submission::SubmitError;
 use anneal_memory::DiskSpace;
 use anneal_policy::Policy;
 
-use super::storage::{PLAN, PREVIEWS, Storage};
+use super::listing::Listing;
+use super::storage::{LISTING, PLAN, PREVIEWS, Storage, read_json};
 use super::{FULL_DISK_HINT, WorkingDirectories, disk_error, tree};
 
 /// Growth that a nearly full disk still accepts, because the edit may be one that deletes resources.
 const SMALL_UPLOAD_BYTES: u64 = 256 << 10;
+
+/// What an idle stack gives up, in this order, if space is short. Each plan rebuilds `plan/`, but a
+/// saved plan may become stale without `previews/`.
+const EXPENDABLE: [&str; 2] = [PLAN, PREVIEWS];
 
 /// An upload that is about to be written to a stack's directory.
 pub(super) struct Demand<'a> {
@@ -36,14 +41,34 @@ pub(super) fn stored_bytes(
     store.map_or(Ok(0), |store| store.files.usage(namespace))
 }
 
-/// Returns by how many bytes generated files may add to the `stored` bytes. They leave half of the
-/// quota to the replicated state, because actions stop when the quota is used up.
-pub(super) fn room(policy: &Policy, stored: u64) -> u64 {
-    (policy.max_storage_bytes).map_or(u64::MAX, |limit| (limit / 2).saturating_sub(stored))
+/// By how many bytes the namespace's quota lets a stack's generated files grow. They never use up
+/// the quota, because actions would then stop.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Room {
+    /// For the [outputs](super::outputs), which reach a checkout only through the store: half of
+    /// what is left.
+    pub(super) outputs: u64,
+    /// For all other files, which leave half of the quota to the replicated state.
+    pub(super) others: u64,
 }
 
-/// Checks that an upload fits. First removes the `plan/` copies of idle stacks if space is short:
-/// each plan rebuilds its copy, which is kept only to make that faster.
+impl Room {
+    pub(super) const UNLIMITED: Self = Self {
+        outputs: u64::MAX,
+        others: u64::MAX,
+    };
+
+    /// `stored` is the result of [`stored_bytes`].
+    pub(super) fn of(policy: &Policy, stored: u64) -> Self {
+        (policy.max_storage_bytes).map_or(Self::UNLIMITED, |limit| Self {
+            outputs: limit.saturating_sub(stored) / 2,
+            others: (limit / 2).saturating_sub(stored),
+        })
+    }
+}
+
+/// Checks that an upload fits. First removes the [`EXPENDABLE`] files of idle stacks if space is
+/// short.
 pub(super) fn make_room(
     host_directory: &Path,
     directories: &WorkingDirectories,
@@ -68,10 +93,12 @@ pub(super) fn make_room(
             Ok::<_, SubmitError>(policy.check_storage(used + growth))
         };
         // The store also has the namespace's stacks whose home is another host.
-        policy.check_storage(demand.stored + growth / 2)?;
-        if check()?.is_err() {
-            remove_idle_copies(&stacks, demand.storage).map_err(disk_error)?;
-            check()??;
+        let untrimmed = replaced.max(untrimmed_size(demand.storage).map_err(disk_error)?);
+        policy.check_storage(demand.stored + demand.bytes.saturating_sub(untrimmed / 2))?;
+        let mut expendable = EXPENDABLE.iter();
+        while let Err(violation) = check()? {
+            let name = expendable.next().ok_or(violation)?;
+            remove_from_idle(&stacks, name, demand.storage).map_err(disk_error)?;
         }
     }
     let space = || {
@@ -83,7 +110,11 @@ pub(super) fn make_room(
     };
     if growth > 0 && space()?.is_tight() {
         let stacks = directories.all_stacks().map_err(disk_error)?;
-        remove_idle_copies(&stacks, demand.storage).map_err(disk_error)?;
+        for name in EXPENDABLE {
+            if space()?.is_tight() {
+                remove_from_idle(&stacks, name, demand.storage).map_err(disk_error)?;
+            }
+        }
         if space()?.is_nearly_full() && !demand.is_destroy && growth > SMALL_UPLOAD_BYTES {
             return Err(SubmitError::HostDiskFull(format!(
                 "the disk for {} is nearly full. {FULL_DISK_HINT}",
@@ -94,12 +125,21 @@ pub(super) fn make_room(
     Ok(())
 }
 
-fn remove_idle_copies(stacks: &[PathBuf], except: &Storage) -> io::Result<()> {
+/// Returns the size that the stack's `plan/` and `apply/` have before they are trimmed.
+fn untrimmed_size(storage: &Storage) -> io::Result<u64> {
+    let applied = read_json::<Listing>(&storage.path(LISTING))?.unwrap_or_default();
+    Ok(storage.last_plan()?.bytes + applied.bytes())
+}
+
+fn remove_from_idle(stacks: &[PathBuf], name: &str, except: &Storage) -> io::Result<()> {
     for storage in stacks.iter().filter(|path| **path != except.0) {
         let storage = Storage(storage.clone());
-        if let Some(_lock) = tree::if_exists(storage.try_lock_plan())?.flatten() {
-            tree::remove(&storage.path(PLAN))?;
-            tree::remove(&storage.path(PREVIEWS))?;
+        if storage.path(name).exists()
+            && let Some(_lock) = tree::if_exists(storage.try_lock_plan())?.flatten()
+        {
+            // A plan in a temporary copy may be saving its preview.
+            let _files_lock = storage.lock_files()?;
+            tree::remove(&storage.path(name))?;
         }
     }
     Ok(())

@@ -5,9 +5,11 @@ use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anneal_atomic_file::{Durability, Options};
 use anneal_changes::configuration::FileId;
+use anneal_definition::budget;
 use anneal_file_lock::FileLock;
 use anneal_provider_core::Sandbox;
 use serde::de::DeserializeOwned;
@@ -26,6 +28,11 @@ pub(super) const MARKER: &str = "stored.json";
 pub(super) const LISTING: &str = "listing.json";
 pub(super) const LOCK: &str = "lock";
 pub(super) const CACHE_LOCK: &str = "stored.lock";
+pub(super) const USAGE_LOCK: &str = "usage.lock";
+pub(super) const TRIMMED: &str = "trimmed";
+
+/// Interval between attempts to take a lock. A thread that blocked could not be cancelled.
+const LOCK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The number of path components in `configurations/CLUSTER/NAMESPACE/STACK`. The namespace's Unix
 /// user must be able to traverse each of these directories.
@@ -68,6 +75,12 @@ pub(super) struct Manifest {
     pub(super) temporary: BTreeMap<PathBuf, FileId>,
     #[serde(default)]
     pub(super) revision: u64,
+    /// The [outputs](super::outputs) that the upload's plan knew of.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) outputs: BTreeSet<PathBuf>,
+    /// Whether programs write the outputs with the umask 077, as a namespace's user does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) has_private_umask: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -131,39 +144,44 @@ impl Storage {
     }
 
     fn lock(&self, name: &str) -> io::Result<FileLock> {
+        loop {
+            match FileLock::try_exclusive(self.open_lock(name)?)? {
+                Some(lock) if self.is_lock_file(lock.file(), name)? => return Ok(lock),
+                _ => pause()?,
+            }
+        }
+    }
+
+    /// Creates the directory, and opens one of its lock files.
+    pub(super) fn open_lock(&self, name: &str) -> io::Result<File> {
         // Restrict the directory to its owner, because the files inside may contain secrets.
         let mut builder = DirBuilder::new();
         builder.recursive(true).mode(0o700);
         loop {
             builder.create(&self.0)?;
-            let Some(lock) = tree::if_exists(create_private(&self.path(name)))? else {
-                continue;
-            };
-            let lock = FileLock::exclusive(lock)?;
-            if self.is_lock_file(&lock, name)? {
-                return Ok(lock);
+            if let Some(file) = tree::if_exists(create_private(&self.path(name)))? {
+                return Ok(file);
             }
         }
     }
 
     /// Locks `plan/`, unless a plan or a cleanup is using it. Fails if the directory is missing.
     pub(super) fn try_lock_plan(&self) -> io::Result<Option<FileLock>> {
-        // A host that has only rebuilt `apply/` has no lock file.
-        let file = match tree::if_exists(File::open(self.path(LOCK)))? {
-            Some(file) => file,
-            None => create_private(&self.path(LOCK))?,
-        };
-        match FileLock::try_exclusive(file)? {
-            Some(lock) if self.is_lock_file(&lock, LOCK)? => Ok(Some(lock)),
+        self.try_lock(LOCK)
+    }
+
+    pub(super) fn try_lock(&self, name: &str) -> io::Result<Option<FileLock>> {
+        match FileLock::try_exclusive(create_private(&self.path(name))?)? {
+            Some(lock) if self.is_lock_file(lock.file(), name)? => Ok(Some(lock)),
             _ => Ok(None),
         }
     }
 
     /// Returns whether `lock` is still the lock file on disk. A cleanup may have removed the file
     /// since `lock` was opened.
-    fn is_lock_file(&self, lock: &FileLock, name: &str) -> io::Result<bool> {
+    pub(super) fn is_lock_file(&self, lock: &File, name: &str) -> io::Result<bool> {
         let current = tree::if_exists(fs::metadata(self.path(name)))?;
-        Ok(current.map(|it| it.ino()) == Some(lock.file().metadata()?.ino()))
+        Ok(current.map(|it| it.ino()) == Some(lock.metadata()?.ino()))
     }
 
     /// Locks the stack's files, except for `plan/`, which has its own lock. Release the lock
@@ -194,20 +212,21 @@ impl Storage {
         Ok(lock)
     }
 
-    /// Copies `entries` from `plan/` to the upload's directory under `staged/`. After the plan is
+    /// Copies `entries` from the directory `plan` to the upload's directory under `staged/`. After the plan is
     /// committed, [`Self::install`] updates `apply/` from that directory.
     pub(super) fn stage(
         &self,
         manifest: &Manifest,
+        plan: &Path,
         entries: &tree::Tree,
         sandbox: &Sandbox,
     ) -> io::Result<()> {
         let _lock = self.lock_files_for(sandbox)?;
         let staged = self.path(STAGED).join(&manifest.id);
-        let (plan, files) = (self.path(PLAN), staged.join("files"));
+        let files = staged.join("files");
         owner::create(&files, sandbox)?;
         owner::allow_passage(&staged, STAGED_LEVELS, sandbox)?;
-        owner::run_as(sandbox, || copy_all(&plan, &files, entries, sandbox))?;
+        owner::run_as(sandbox, || copy_all(plan, &files, entries, sandbox))?;
         write_json(&staged.join(MANIFEST), manifest)
     }
 
@@ -257,7 +276,7 @@ impl Storage {
     }
 
     /// Returns whether an entry of `apply/` is a file whose content may not be that of the upload.
-    fn is_written(
+    pub(super) fn is_written(
         &self,
         (path, entry): (&PathBuf, &tree::Entry),
         manifest: &Manifest,
@@ -407,11 +426,18 @@ pub(super) fn copy_all(
     entries.try_for_each(|(path, entry)| tree::copy(&from.join(path), to, path, entry, sandbox))
 }
 
-/// Creates a file with mode 0600, so that the per-namespace Unix users can neither read nor lock
-/// the file.
-fn create_private(path: &Path) -> io::Result<File> {
+/// Waits before the next attempt to take a lock. Fails if this thread's plan was cancelled.
+pub(super) fn pause() -> io::Result<()> {
+    budget::spend(0).map_err(io::Error::other)?;
+    std::thread::sleep(LOCK_INTERVAL);
+    Ok(())
+}
+
+/// Opens a file, or creates it with mode 0600, so that the per-namespace Unix users can neither read
+/// nor lock the file.
+pub(super) fn create_private(path: &Path) -> io::Result<File> {
     let mut options = File::options();
-    options.write(true).create(true).truncate(true);
+    options.write(true).create(true).truncate(false);
     options.mode(0o600).open(path)
 }
 

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::fs::{self, DirEntry, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Write as _};
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use anneal_provider_core::Sandbox;
+use rustix::fs::{Mode, OFlags, openat};
 
 /// Name under which a file is written before being renamed into place. The temporary file is
 /// created inside the tree, at the top level. A namespace's Unix user cannot write anywhere outside
@@ -125,9 +127,53 @@ pub(super) fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 pub(super) fn remove(path: &Path) -> io::Result<()> {
     match if_exists(fs::symlink_metadata(path))? {
         None => Ok(()),
-        Some(metadata) if metadata.is_dir() => fs::remove_dir_all(path),
+        Some(metadata) if metadata.is_dir() => match fs::remove_dir_all(path) {
+            // Some builds, such as Go's, make their directories read-only.
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+                make_writable(path).and_then(|()| fs::remove_dir_all(path))
+            }
+            removed => removed,
+        },
         Some(_) => fs::remove_file(path),
     }
+}
+
+fn make_writable(top: &Path) -> io::Result<()> {
+    let mut pending = vec![top.to_owned()];
+    while let Some(directory) = pending.pop() {
+        fs::set_permissions(&directory, Permissions::from_mode(0o700))?;
+        for entry in fs::read_dir(directory)? {
+            let entry = entry?;
+            if entry.file_type()?.is_dir() {
+                pending.push(entry.path());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Empties `directory`, except for the directories that lead to `kept`.
+pub(super) fn remove_all_but(mut directory: File, kept: &Path) -> io::Result<()> {
+    for next in kept.iter().map(Some).chain([None]) {
+        // A descriptor keeps naming the same directory if a program replaces it with a link.
+        let path = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()));
+        for entry in fs::read_dir(path)? {
+            let entry = entry?;
+            if Some(&*entry.file_name()) != next || !entry.file_type()?.is_dir() {
+                remove(&entry.path())?;
+            }
+        }
+        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let Some(next) = next else {
+            break;
+        };
+        let opened = openat(&directory, next, flags, Mode::empty());
+        match if_exists(opened.map_err(io::Error::from))? {
+            Some(inner) => directory = inner.into(),
+            None => break,
+        }
+    }
+    Ok(())
 }
 
 /// Removes an entry, unless it is a directory that still has entries.

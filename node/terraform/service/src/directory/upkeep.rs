@@ -4,7 +4,7 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anneal_changes::configuration::{DirectoryStore, StoredStacks};
 use anneal_changes::submission::stored_head;
@@ -15,12 +15,17 @@ use super::head::Pin;
 use super::listing::{MAX_FILE_BYTES, MAX_GENERATED_BYTES};
 use super::storage::{
     APPLY, CACHE_LOCK, DESTROYED, LISTING, LOCK, MANIFEST, MARKER, Manifest, PLAN, PREVIEWS,
-    RETAINED, STAGED, StackKey, Storage, read_json,
+    RETAINED, STAGED, StackKey, Storage, TRIMMED, USAGE_LOCK, read_json,
 };
+use super::usage::DirectoryInUse;
 use super::{space, tree};
 
-/// How long the files of a preview or of an uncommitted apply are kept. A commit takes seconds.
+/// How long the directory of a stack that was only planned, or the files of an uncommitted apply, are
+/// kept. A commit takes seconds.
 const UNUSED_FILES_TTL: Duration = Duration::from_secs(3600);
+
+/// How soon after one read of a drift check the next read is expected.
+const NEXT_READ_TIME: Duration = Duration::from_secs(3);
 
 /// Maximum number of files that a warning names.
 const NAMED_FILES: usize = 10;
@@ -87,23 +92,40 @@ impl WorkingDirectories {
     }
 
     /// Brings a stack's working directory up to date before an action runs. Installs or fetches the
-    /// files of the newest revision, and makes the namespace's Unix user their owner.
+    /// files of the newest revision, and makes the namespace's Unix user their owner. The files stay
+    /// until the result is dropped, which is `None` if the stack has no stored directory.
     ///
     /// # Errors
     ///
     /// Returns an error if the stack cannot be read, or the directory cannot be written.
-    pub fn update(&self, stacks: &StoredStacks, namespace: &str, name: &str) -> io::Result<()> {
+    pub fn update(
+        &self,
+        stacks: &StoredStacks,
+        namespace: &str,
+        name: &str,
+    ) -> io::Result<Option<DirectoryInUse>> {
         let storage = self.storage(namespace, name);
+        let stack = stacks.reader().stack(namespace, name);
+        let store = stack.as_ref().and_then(|it| stacks.directory(it.id.0));
+        let mut usage = None;
+        if let Some(store) = store.filter(|store| store.home.is_some()) {
+            // Between the actions of an apply, the log shows that the files are still needed.
+            let is_applying = stack
+                .as_ref()
+                .is_some_and(|it| store.settled_revision < it.revision.0);
+            let lingers = if is_applying {
+                Duration::ZERO
+            } else {
+                NEXT_READ_TIME
+            };
+            usage = Some(storage.begin_use(lingers)?);
+        }
         install_committed(&storage, stacks, namespace, name)?;
         storage.assign(&stacks.sandbox(namespace))?;
-        match stacks
-            .reader()
-            .stack(namespace, name)
-            .filter(|it| it.deleting)
-        {
-            Some(stack) => storage.mark_destroyed(&key(namespace, name, stack.id.0)),
-            None => Ok(()),
+        if let Some(stack) = stack.filter(|it| it.deleting) {
+            storage.mark_destroyed(&key(namespace, name, stack.id.0))?;
         }
+        Ok(usage)
     }
 
     /// Stores the changes of a stack's directory on a quorum, and calls `record` to put them into the
@@ -131,7 +153,7 @@ impl WorkingDirectories {
         };
         let room = || {
             let stored = space::stored_bytes(Some(&read()?), &policy, namespace)?;
-            Ok(space::room(&policy, stored))
+            Ok(space::Room::of(&policy, stored))
         };
         let cache = Cache {
             storage: &storage,
@@ -214,7 +236,7 @@ impl WorkingDirectories {
                 let gone = stored.filter(|stack| !exists(&stack.namespace, &stack.name));
                 let destroyed = read_json(&storage.path(DESTROYED))?.or(gone);
                 let staged = subdirectories(&storage.path(STAGED))?;
-                let is_unused = !storage.path(MANIFEST).exists() && is_expired(&storage.path(LOCK));
+                let is_unused = is_expired(&storage.path(LOCK)) && !storage.holds_files();
                 if destroyed.is_some() || !staged.is_empty() || is_unused {
                     candidates.push(Candidate {
                         storage,
@@ -299,10 +321,17 @@ impl Candidate {
             Some(stack) => was_destroyed(stack.id)?,
             None => false,
         };
+        let Some(_usage_lock) = storage.try_exclude_users()? else {
+            return Ok(true);
+        };
         let Some(_plan_lock) = storage.try_lock_plan()? else {
             return Ok(true);
         };
-        let _locks = (storage.lock_cache()?, storage.lock_files()?);
+        let _cache_lock = storage.lock_cache()?;
+        if let Some(stack) = destroyed {
+            self.prepare_deletion(stacks, stack, is_obsolete)?;
+        }
+        let _files_lock = storage.lock_files()?;
         let marked = read_json::<StackKey>(&storage.path(DESTROYED))?;
         let stored = read_json::<Marker>(&storage.path(MARKER))?.map(|marker| marker.stack);
         let owner = marked.as_ref().or(stored.as_ref());
@@ -334,11 +363,16 @@ impl Candidate {
             if stored.as_ref() == Some(destroyed) {
                 tree::remove(&storage.path(MARKER))?;
                 tree::remove(&storage.path(LISTING))?;
+                tree::remove(&storage.path(TRIMMED))?;
             }
             tree::remove(&storage.path(DESTROYED))?;
         }
-        if !storage.path(MANIFEST).exists() && !storage.path(STAGED).exists() {
-            for name in [PLAN, PREVIEWS, DESTROYED, CACHE_LOCK, LOCK] {
+        if destroyed.is_some() {
+            storage.empty_plan()?;
+        }
+        if !storage.holds_files() && !storage.path(STAGED).exists() {
+            storage.remove_temporary_copies()?;
+            for name in [PLAN, PREVIEWS, DESTROYED, CACHE_LOCK, LOCK, USAGE_LOCK] {
                 tree::remove(&storage.path(name))?;
             }
             // Fails harmlessly if the directory is not empty, for example because a new plan has
@@ -346,6 +380,43 @@ impl Candidate {
             let _ = fs::remove_dir(&storage.0);
         }
         Ok(false)
+    }
+
+    /// Removes the previews of a deleted `stack`. If the directory stays, restores its trimmed files,
+    /// which the store will soon collect.
+    fn prepare_deletion(
+        &self,
+        stacks: &StoredStacks,
+        stack: &StackKey,
+        is_obsolete: bool,
+    ) -> io::Result<()> {
+        let storage = &self.storage;
+        // A later preview belongs to a new stack of the same name.
+        let marked = tree::if_exists(fs::metadata(storage.path(DESTROYED)))?;
+        let deleted_at = marked.map_or_else(|| Ok(SystemTime::now()), |it| it.modified())?;
+        storage.remove_previews_before(deleted_at)?;
+        let stored = read_json::<Marker>(&storage.path(MARKER))?;
+        if !is_obsolete
+            && stored.is_some_and(|marker| marker.stack == *stack)
+            && let Some(store) = stacks.directory(stack.id)
+        {
+            let cache = Cache {
+                storage,
+                stack,
+                sandbox: &stacks.sandbox(&stack.namespace),
+            };
+            // A host that was away for long comes too late. The checkout still has these files.
+            tree::if_exists(cache.refill_locked(&store))?;
+        }
+        Ok(())
+    }
+}
+
+impl Storage {
+    /// Returns whether the directory has the files of an apply, or of a preview that may be applied.
+    fn holds_files(&self) -> bool {
+        let previews = fs::read_dir(self.path(PREVIEWS));
+        self.path(MANIFEST).exists() || previews.is_ok_and(|mut entries| entries.next().is_some())
     }
 }
 

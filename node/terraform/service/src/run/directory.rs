@@ -3,7 +3,7 @@
 use anneal_changes::configuration::{HOME_PLACEMENT, InstanceAction, PlannedHome};
 use anneal_changes::submission::SubmitError;
 use anneal_proto::v1::plan_document::Kind;
-use anneal_tf_modules::address::ResourceMode;
+use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
 use anneal_tf_modules::{Config, ProvisionerWhen};
 use anneal_tf_plan::PlannedChanges;
 use anneal_tf_syntax::printable;
@@ -12,6 +12,7 @@ use prost::Message as _;
 use super::Run;
 use super::changes::Changes;
 use crate::pin;
+use crate::record::Record;
 
 /// Maximum number of paths that a note names.
 const MAX_LISTED_PATHS: usize = 20;
@@ -25,7 +26,39 @@ impl Run<'_> {
             || (self.directory.needs_destroy_upload() && has_destroy_provisioner(config));
         let runs_applied_files =
             self.configuration.refresh_only || (self.configuration.destroy && !needs_upload);
-        runs_applied_files && self.directory.lost_on().is_none()
+        runs_applied_files && self.directory.lost_on().is_none() && !self.directory.is_incomplete()
+    }
+
+    /// Returns whether the client may send this preview back for an apply.
+    pub(super) fn may_be_applied(&self) -> bool {
+        !(self.configuration.is_discarded || self.is_speculative())
+    }
+
+    /// Keeps the files that a preview's data sources have written, or restores those of the
+    /// `reviewed` preview. A `repeated` plan keeps the record of its first run.
+    pub(super) fn carry_written_files(
+        &self,
+        config: &Config,
+        plan: &PlannedChanges,
+        record: &mut Record,
+        reviewed: Option<&Record>,
+        repeated: Option<&Record>,
+    ) -> Result<(), SubmitError> {
+        let seed = record.seed();
+        let run = &mut record.run;
+        let is_source = |address: &InstanceAddress| address.resource.mode == ResourceMode::Data;
+        if let Some(Record { run: reviewed, .. }) = reviewed {
+            let files = &reviewed.preview_files;
+            run.written_files =
+                (self.directory).restore_preview(&seed, files, &reviewed.written_files)?;
+        } else if let Some(repeated) = repeated {
+            run.written_files.clone_from(&repeated.run.written_files);
+            run.preview_files.clone_from(&repeated.run.preview_files);
+        } else if self.may_be_applied() && plan.configs.keys().any(is_source) {
+            (run.preview_files, run.written_files) =
+                self.directory.save_preview(config, plan, &seed)?;
+        }
+        Ok(())
     }
 
     /// If the stack needs its directory, stages the files that the apply needs.
@@ -34,6 +67,7 @@ impl Run<'_> {
     pub(super) fn stage_directory(
         &self,
         config: &Config,
+        plan: &PlannedChanges,
         changes: Option<&mut Changes>,
     ) -> Result<(), SubmitError> {
         if self.configuration.destroys_stack() {
@@ -59,7 +93,7 @@ impl Run<'_> {
             let mut actions = instances.iter().map(|instance| &instance.action);
             let has_actions = actions.any(|action| !matches!(action, InstanceAction::Unchanged));
             self.directory
-                .stage(has_actions, has_destroy_provisioner(config))?
+                .stage(plan, has_actions, has_destroy_provisioner(config))?
         };
         let Some((pin, bundle)) = staged else {
             return Ok(());

@@ -1,6 +1,9 @@
 //! Moves a stack's directory between hosts that share nothing but a file store and a log.
 
-use std::cell::RefCell;
+mod quota;
+mod trimming;
+
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::path::PathBuf;
@@ -69,6 +72,9 @@ struct Cluster {
     log: RefCell<DirectoryStore>,
     stack: StackKey,
     sandbox: Sandbox,
+    /// The outputs and the room of the next plans.
+    outputs: BTreeSet<PathBuf>,
+    room: Cell<Room>,
     top: TempDir,
 }
 
@@ -89,6 +95,8 @@ impl Cluster {
                 ..StackKey::default()
             },
             sandbox: Sandbox::default(),
+            outputs: BTreeSet::new(),
+            room: Cell::new(Room::UNLIMITED),
             top: TempDir::new().unwrap(),
         }
     }
@@ -154,6 +162,7 @@ impl Cluster {
             sandbox: &self.sandbox,
             executables: BTreeSet::from(["run.sh"]),
             store: Some(&store),
+            waits: false,
         };
         let pin = Pin {
             host: String::new(),
@@ -161,7 +170,8 @@ impl Cluster {
         };
         let pin = store.home.as_ref().map(|_| &pin);
         let copies = Copies::prepare(self.storage(host), upload, pin).unwrap();
-        copies.stage(has_actions, false, u64::MAX).unwrap().bundle
+        let staged = copies.stage(has_actions, false, self.outputs.clone(), self.room.get());
+        staged.unwrap().bundle
     }
 
     fn apply(&self, host: &str, files: &[(&str, &str)]) {
@@ -174,7 +184,11 @@ impl Cluster {
         self.on(host, |cache| cache.update(&self.log.borrow()));
     }
 
-    fn capture(&self, host: &str, room: u64) -> Vec<String> {
+    fn capture(&self, host: &str, others: u64) -> Vec<String> {
+        let room = Room {
+            others,
+            ..self.room.get()
+        };
         let record = |snapshot: Snapshot| {
             self.commit(|home| home.snapshot = Some(snapshot.id));
             Ok(())
@@ -349,7 +363,7 @@ fn snapshot_that_commits_late_reverts_nothing() {
     };
     let read = || Ok(cluster.log.borrow().clone());
     assert!(cluster.on("a", |cache| Ok(
-        cache.capture(read, || Ok(100), record).is_err()
+        cache.capture(read, || Ok(Room::UNLIMITED), record).is_err()
     )));
     fs::write(cluster.path("a", "log"), "second").unwrap();
     cluster.commit(|home| home.snapshot = delayed);

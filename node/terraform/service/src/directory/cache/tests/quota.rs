@@ -1,0 +1,59 @@
+//! Which generated files are stored, and so can return to a checkout, when the quota is tight.
+
+use anneal_changes::configuration::{StoredInstance, StoredStack};
+use anneal_policy::Policy;
+use serde_json::json;
+
+use super::*;
+use crate::directory::stored_outputs;
+
+const UPLOAD: [(&str, &str); 1] = [("main.tf", "")];
+
+/// Returns a cluster whose stack has the output `kubeconfig`, and `left` of 100 bytes of quota.
+fn with_quota(left: u64) -> Cluster {
+    let mut cluster = Cluster::new();
+    cluster.outputs.insert("kubeconfig".into());
+    let rules = v1::NamespacePolicy {
+        max_storage_bytes: Some(100),
+        ..Default::default()
+    };
+    (cluster.room).set(Room::of(&Policy::new("team", rules), 100 - left));
+    cluster.apply("a", &UPLOAD);
+    cluster
+}
+
+fn returned(cluster: &Cluster) -> v1::GeneratedFilesReply {
+    let stack = StoredStack {
+        instances: vec![StoredInstance {
+            type_name: "local_file".to_owned(),
+            attributes: serde_json::from_value(json!({"filename": "kubeconfig"})).unwrap(),
+            ..StoredInstance::default()
+        }],
+        ..StoredStack::default()
+    };
+    stored_outputs(&cluster.log.borrow(), &stack, &[]).unwrap()
+}
+
+#[test]
+fn only_outputs_are_stored_above_half_of_the_quota() {
+    let cluster = with_quota(40);
+    fs::write(cluster.path("a", "kubeconfig"), "hello").unwrap();
+    fs::write(cluster.path("a", "log"), "1").unwrap();
+    assert_eq!(cluster.capture("a", cluster.room.get().others), ["log"]);
+    assert_eq!(returned(&cluster).files[0].data, "hello");
+}
+
+#[test]
+fn apply_without_changes_stores_an_output_once_there_is_room() {
+    let cluster = with_quota(8);
+    fs::write(cluster.path("a", "kubeconfig"), "hello").unwrap();
+    assert_eq!(cluster.capture("a", 0), ["kubeconfig"]);
+    assert_eq!(returned(&cluster).unavailable, ["kubeconfig"]);
+    assert_eq!(cluster.stage("a", &UPLOAD, &[], false), None);
+
+    cluster.room.set(Room::UNLIMITED);
+    let bundle = cluster.stage("a", &UPLOAD, &[], false);
+    cluster.commit(|home| home.upload = bundle);
+    assert_eq!(returned(&cluster).files[0].data, "hello");
+    assert_eq!(cluster.stage("a", &UPLOAD, &[], false), None);
+}
