@@ -7,14 +7,14 @@ use crate::{
     job::{Finished, Job},
 };
 
+/// The exit code of an apply whose stack has failed.
+const STACK_FAILED: i32 = 3;
 /// The exit code of an apply whose change another apply has superseded.
 const SUPERSEDED: i32 = 5;
 /// The command line reports a stale plan without a code, so only this text identifies the error.
 const STALE_TEXT: &str = "the plan is stale";
-/// The reasons of a resource whose create has an unknown outcome.
-const HELD: [&str; 2] = ["on_hold", "resolve_required"];
-/// The reason of a resource whose create or provisioner has failed or was interrupted.
-const TAINTED: &str = "tainted_until_plan";
+/// The codes of the events that report the loss of a running action.
+const LOST: [&str; 2] = ["engine_lost", "call_taken_over"];
 
 /// How a job has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,8 +35,8 @@ pub enum Outcome {
 
 impl Job {
     /// Classifies the result of a command that was not cancelled. `review` is the review that the
-    /// command used. `had_outage` says whether a host was down while the command ran.
-    pub fn classify(&self, finished: &Finished, review: Option<&str>, had_outage: bool) -> Outcome {
+    /// command used.
+    pub fn classify(&self, finished: &Finished, review: Option<&str>) -> Outcome {
         match finished.code {
             Some(0) => return Outcome::Succeeded,
             Some(SUPERSEDED) => return Outcome::Superseded,
@@ -47,10 +47,7 @@ impl Job {
         if review.is_some_and(|it| it["state"] == "stale") || finished.err.contains(STALE_TEXT) {
             return Outcome::Stale;
         }
-        // A hold outlasts the outage, and fails later jobs until it is resolved. A taint does not.
-        let is_interrupted =
-            |code: &String| HELD.contains(&&**code) || had_outage && code == TAINTED;
-        if self.reason_codes().iter().any(is_interrupted) {
+        if self.is_interrupted(finished) {
             return Outcome::Interrupted;
         }
         Outcome::Failed
@@ -83,13 +80,35 @@ impl Job {
         Ok(())
     }
 
-    /// Returns the codes of the reasons for which the stack's resources have not settled.
-    fn reason_codes(&self) -> Vec<String> {
+    /// Returns whether lost creates, which include their provisioners, explain every resource that
+    /// has made the command fail. A held create fails every later plan, but a tainted object fails
+    /// only the apply that has created the object.
+    fn is_interrupted(&self, finished: &Finished) -> bool {
         let resources = self.json(&["stack", "resources", &self.root().name]);
         let resources = resources.unwrap_or_default();
-        let reasons = rows(&resources).flat_map(|resource| rows(&resource["reason_details"]));
-        let codes = reasons.filter_map(|reason| reason["code"].as_str());
-        codes.map(str::to_owned).collect()
+        let has_failed = finished.code == Some(STACK_FAILED);
+        let causes = Vec::from_iter(rows(&resources).filter(|resource| {
+            resource["phase"] == "on_hold" || (has_failed && resource["phase"] == "failed")
+        }));
+        let is_lost = |resource: &&Value| {
+            resource["name"]
+                .as_str()
+                .is_some_and(|it| self.has_lost_create(it))
+        };
+        !causes.is_empty() && causes.iter().all(is_lost)
+    }
+
+    /// Returns whether `resource` has lost an action since its last object was deleted, and has not
+    /// been created since.
+    fn has_lost_create(&self, resource: &str) -> bool {
+        let events = self.json(&["stack", "events", &self.root().name, "--resource", resource]);
+        let events = events.unwrap_or_default();
+        let events = Vec::from_iter(rows(&events));
+        let since_deletion = events.rsplit(|it| it["kind"] == "instance_deleted").next();
+        let since_deletion = since_deletion.unwrap_or_default();
+        let is_lost = |event: &&Value| LOST.iter().any(|code| event["code"] == *code);
+        since_deletion.iter().any(is_lost)
+            && since_deletion.iter().all(|it| it["kind"] != "created")
     }
 }
 

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anneal_tests::{SeededRng, hosts::HostGroup};
+use anneal_tests::{SeededRng, TEST_TIMEOUT, eventually, hosts::HostGroup};
 
 use self::load::Load;
 use super::{
@@ -81,19 +81,26 @@ fn inject_faults(fleet: &Fleet, load: &Load<'_>, duration: Duration) {
     let started = Instant::now();
     let sleep_until = |time: Duration| thread::sleep(time.saturating_sub(started.elapsed()));
     sleep_until(duration / 4);
-    load.during_outage("rolling restart", || fleet.change_hosts(restart_in_turn));
+    load.log("the rolling restart begins");
+    fleet.change_hosts(restart_in_turn);
+    load.log("the rolling restart ends");
+
     sleep_until(duration / 2);
-    load.during_outage("lost host", || {
-        let hold = fleet.gate.hold(Call::is_change);
-        let lost = fleet.host_of(&hold.wait()).expect("the plugin is running");
-        fleet.change_hosts(|hosts| hosts.host(&lost).lose());
-        drop(hold);
-        thread::sleep(duration / 8);
-        fleet.change_hosts(|hosts| {
-            hosts.replace(&lost);
-            hosts.wait_until_healthy();
-        });
+    let hold = fleet.gate.hold(Call::is_change);
+    // The plugin of a cancelled job may exit before its host is found.
+    let lost = eventually("a host makes a change", TEST_TIMEOUT, || {
+        let host = hold.calls().iter().find_map(|call| fleet.host_of(call));
+        host.ok_or_else(|| "no change".to_owned())
     });
+    fleet.change_hosts(|hosts| hosts.host(&lost).lose());
+    drop(hold);
+    load.log(&format!("{lost} is lost"));
+    thread::sleep(duration / 8);
+    fleet.change_hosts(|hosts| {
+        hosts.replace(&lost);
+        hosts.wait_until_healthy();
+    });
+    load.log(&format!("{lost} is replaced"));
     sleep_until(duration);
 }
 

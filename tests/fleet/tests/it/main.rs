@@ -28,7 +28,7 @@ fn teams_deploy_through_reviews_a_cancellation_and_a_lost_host() {
     review_a_change_of_the_shared_module(&fleet);
     outdate_a_review(&fleet);
     cancel_a_hung_plan(&fleet);
-    lose_a_host_during_an_update(&fleet);
+    lose_a_host(&fleet);
 
     fleet.apply_all(RUNNERS);
     assert_eq!(fleet.differences(), [""; 0]);
@@ -83,7 +83,7 @@ fn outdate_a_review(fleet: &Fleet) {
 
     let job = fleet.job(reader, Role::Operator);
     let approval = job.run(&["review", "approve", &review, "--yes"]);
-    let outcome = job.classify(&approval, Some(&review), false);
+    let outcome = job.classify(&approval, Some(&review));
     assert_eq!(outcome, Outcome::Stale, "{approval}");
 }
 
@@ -106,7 +106,8 @@ fn cancel_a_hung_plan(fleet: &Fleet) {
     });
 }
 
-fn lose_a_host_during_an_update(fleet: &Fleet) {
+/// Loses the host of an update whose output another root reads.
+fn lose_a_host(fleet: &Fleet) {
     let (reader, source) = reader_and_source(fleet);
     fleet.job(reader, Role::Operator).ok(APPLY);
     fleet.repository.push(source, &[Edit::ResizeDatabase]);

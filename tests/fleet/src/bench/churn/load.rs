@@ -32,8 +32,6 @@ struct State {
     /// The reviews that no job has tried to apply yet.
     reviews: Vec<(Root, String)>,
     outcomes: BTreeMap<Outcome, usize>,
-    has_outage: bool,
-    last_outage_end: Option<Instant>,
 }
 
 /// The jobs of all runners.
@@ -92,17 +90,6 @@ impl<'a> Load<'a> {
                 self.resolve(root);
             }
         }
-    }
-
-    /// Runs `fault`, during which creates and provisioners may be interrupted.
-    pub(super) fn during_outage(&self, name: &str, fault: impl FnOnce()) {
-        self.log(&format!("{name} begins"));
-        self.state().has_outage = true;
-        fault();
-        self.log(&format!("{name} ends"));
-        let mut state = self.state();
-        state.has_outage = false;
-        state.last_outage_end = Some(Instant::now());
     }
 
     pub(super) fn count(&self, outcome: Outcome) -> usize {
@@ -205,12 +192,7 @@ impl<'a> Load<'a> {
     }
 
     fn record(&self, job: &Job, finished: &Finished, review: Option<&str>) {
-        let had_outage = {
-            let state = self.state();
-            let overlaps = |end: Instant| end.elapsed() < finished.elapsed;
-            state.has_outage || state.last_outage_end.is_some_and(overlaps)
-        };
-        let outcome = job.classify(finished, review, had_outage);
+        let outcome = job.classify(finished, review);
         self.count_outcome(outcome);
         if matches!(outcome, Outcome::Failed | Outcome::Interrupted) {
             self.log(&format!("{outcome:?}: {finished}"));
@@ -232,7 +214,8 @@ impl<'a> Load<'a> {
         *self.state().outcomes.entry(outcome).or_default() += 1;
     }
 
-    fn log(&self, text: &str) {
+    /// Prints `text` with the time since the first job.
+    pub(super) fn log(&self, text: &str) {
         eprintln!("[{:.0?}] {text}", self.started.elapsed());
     }
 
