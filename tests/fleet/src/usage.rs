@@ -9,13 +9,14 @@ use std::{
 use anneal_tests::hosts::Host;
 use rustix::process::Pid;
 
-/// The directories of a host's disk that are empty while no job runs. `*` matches any name.
-const TEMPORARY: [&str; 5] = [
-    "tmp",
-    "host/runs/*",
-    "host/homes/*/tmp",
-    "host/configurations/*/*/*/previews",
-    "host/configurations/*/*/*/staged",
+/// The paths on a host's disk that exist only for a job. A final `*` in a name matches any ending.
+const TEMPORARY: [&str; 6] = [
+    "tmp/*",
+    "host/runs/*/*",
+    "host/homes/*/tmp/*",
+    "host/configurations/*/*/*/plan-*",
+    "host/configurations/*/*/*/previews/*",
+    "host/configurations/*/*/*/staged/*",
 ];
 
 /// The resources that a host uses at one moment.
@@ -40,7 +41,7 @@ impl Usage {
             let arguments = Vec::from_iter(line.split_terminator('\0'));
             (arguments.get(1) != Some(&"serve")).then(|| arguments.join(" "))
         });
-        let temporary = TEMPORARY.map(|pattern| expand(host.disk(), &format!("{pattern}/*")));
+        let temporary = TEMPORARY.map(|pattern| expand(host.disk(), pattern));
         Self {
             memory_mib: Self::memory_mib(host),
             disk_mib: disk_mib(host.disk()),
@@ -49,7 +50,7 @@ impl Usage {
         }
     }
 
-    /// Measures only [`Self::memory_mib`](#structfield.memory_mib), which is quick. Pages of
+    /// Measures only the memory, which is quick. Pages of
     /// executables are left out, because processes share them and the kernel can reclaim them.
     pub fn memory_mib(host: &Host) -> f64 {
         let kib = host.processes().into_iter().filter_map(|pid| {
@@ -76,15 +77,16 @@ fn disk_mib(directory: &Path) -> f64 {
     first_number(&String::from_utf8_lossy(&output.stdout)).expect("du prints a size") / 1024.0
 }
 
-/// Returns the paths below `base` that match `pattern`, whose last component is `*`.
+/// Returns the paths below `base` that match `pattern`, whose last name ends with `*`.
 fn expand(base: &Path, pattern: &str) -> Vec<PathBuf> {
     let step = |paths: Vec<PathBuf>, component: &str| {
         let paths = paths.into_iter();
-        if component != "*" {
+        let Some(prefix) = component.strip_suffix('*') else {
             return paths.map(|path| path.join(component)).collect();
-        }
+        };
         let entries = paths.flat_map(fs::read_dir).flatten().flatten();
-        entries.map(|entry| entry.path()).collect()
+        let matches = entries.filter(|it| it.file_name().to_string_lossy().starts_with(prefix));
+        matches.map(|entry| entry.path()).collect()
     };
     pattern.split('/').fold(vec![base.to_owned()], step)
 }
