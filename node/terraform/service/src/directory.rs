@@ -126,8 +126,8 @@ impl<'a> WorkingDirectory<'a> {
         })
     }
 
-    /// Prepares the stack's working directory from the files uploaded with `request`. If another plan
-    /// is using `plan/`, prepares a temporary copy, unless this plan `waits`.
+    /// Prepares the stack's working directory from the files uploaded with `request`. If another
+    /// plan is using `plan/`, prepares a temporary copy, unless this plan `waits`.
     pub(crate) fn uploaded(
         host_directory: &Path,
         request: &ConfigurationRequest<'a>,
@@ -368,8 +368,8 @@ impl<'a> WorkingDirectory<'a> {
         Ok(saved.map_err(disk_error)?.unwrap_or_default())
     }
 
-    /// Gives an apply the files of its preview, given the results of [`Self::save_preview`]. Returns
-    /// the digest of the files that the apply then has.
+    /// Gives an apply the files of its preview, given the results of [`Self::save_preview`].
+    /// Returns the digest of the files that the apply then has.
     pub(crate) fn restore_preview(
         &self,
         seed: &[u8],

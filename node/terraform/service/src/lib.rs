@@ -166,8 +166,8 @@ impl Configurations {
         })?
     }
 
-    /// Prepares the working directory, and calls `job` with an ordinary run there. If that run rejects
-    /// its temporary copy, waits for the stack's other plan, and calls `job` again.
+    /// Prepares the working directory, and calls `job` with an ordinary run there. If that run
+    /// rejects its temporary copy, waits for the stack's other plan, and calls `job` again.
     fn in_directory<T>(
         &self,
         request: &ConfigurationRequest<'_>,

@@ -216,8 +216,11 @@ impl Run<'_> {
         )?;
         record.run.data_sources = recorder.results.take();
         // If planning has to be retried, the next attempt reuses the data source results. Pass no
-        // results if there were warnings, because only a real read reports the warnings again.
-        let reads = (!has_warnings).then_some(&record.run.data_sources);
+        // results if there were warnings or written files, because only a real read repeats those.
+        let has_files =
+            !(record.run.preview_files.is_empty() && record.run.written_files.is_empty());
+        let may_reuse_reads = !has_warnings && !has_files;
+        let reads = may_reuse_reads.then_some(&record.run.data_sources);
         let checked = match self.check_inputs(&session, &plan, &record, reads) {
             Ok(checked) => checked,
             Err(retry) => return Ok(Attempt::Incomplete(retry)),
@@ -266,7 +269,7 @@ impl Run<'_> {
         }
         record.run.sources = sources.digest(&record.seed(), expected.map(|it| &*it.run.sources));
         record.run.files = host.digests();
-        let reads = (!has_warnings).then_some(&record.run.data_sources);
+        let reads = may_reuse_reads.then_some(&record.run.data_sources);
         let compiled = (&plan, &checked, changes.as_ref());
         let modules = match self.check_definitions(&session, compiled, &record, reads) {
             Ok(modules) => modules,

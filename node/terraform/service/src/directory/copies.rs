@@ -1,5 +1,5 @@
-//! Prepares `plan/`, the copy of a stack's files in which plans run, or a temporary copy in its place.
-//! After a plan, stages the files that differ from `apply/`, the copy in which actions run.
+//! Prepares `plan/`, the copy of a stack's files in which plans run, or a temporary copy in its
+//! place. After a plan, stages the files that differ from `apply/`, the copy in which actions run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -410,9 +410,9 @@ impl<'a> Copies<'a> {
     }
 
     /// Copies the uploaded and generated files to `staged/` and to the file store, where generated
-    /// files may grow by `room`. `outputs` are those of the plan. If `apply/` already has the same files, copies nothing and
-    /// returns the existing id. New modification times count only if the plan `has_actions`, because
-    /// a new id needs a revision.
+    /// files may grow by `room`. `outputs` are those of the plan. If `apply/` already has the same
+    /// files, copies nothing and returns the existing id. New modification times count only if the
+    /// plan `has_actions`, because a new id needs a revision.
     pub(super) fn stage(
         &self,
         has_actions: bool,

@@ -19,7 +19,7 @@ const LAST_USED_GRACE: Duration = Duration::from_secs(15);
 /// How long a call may still need its files after its member has stopped.
 const ORPHANED_CALL_TIME: Duration = Duration::from_secs(3600);
 
-/// What the log says about the actions of a stack.
+/// The state of a stack's actions, according to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StackProgress {
     /// An action is running, or can start.
@@ -52,7 +52,8 @@ impl Trimmer {
     ///
     /// # Errors
     ///
-    /// If a directory cannot be trimmed, continues with the others and then returns the first error.
+    /// If a directory cannot be trimmed, continues with the others and then returns the first
+    /// error.
     pub fn run(
         &mut self,
         stacks: &StoredStacks,

@@ -21,7 +21,7 @@ pub(super) const NEXT_STEP_TIME: Duration = Duration::from_secs(10);
 /// the rules for file access are the same in both.
 const TEMPORARY_PREFIX: &str = "plan-";
 
-/// What the last plan has written to `plan/`. This is the content of that directory's lock file.
+/// The upload that was last written to `plan/`, as recorded in that directory's lock file.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct LastPlan {
     /// The path of the root module.
@@ -39,8 +39,8 @@ pub(super) struct PlanCopy {
 }
 
 impl PlanCopy {
-    /// If another plan uses `plan/`, selects a temporary directory, unless the plan `waits`. The wait
-    /// ends if the plan is cancelled.
+    /// If another plan uses `plan/`, selects a temporary directory, unless the plan `waits`. The
+    /// wait ends if the plan is cancelled.
     pub(super) fn acquire(storage: &Storage, plan: &LastPlan, waits: bool) -> io::Result<Self> {
         let usage = storage.begin_use(NEXT_STEP_TIME)?;
         let lock = if waits {
@@ -96,8 +96,8 @@ impl Storage {
         Ok(())
     }
 
-    /// Empties `plan/`, which must be locked. The root module's directory stays, because a preview's
-    /// plugins wait there for the apply.
+    /// Empties `plan/`, which must be locked. The root module's directory stays, because a
+    /// preview's plugins wait there for the apply.
     pub(super) fn empty_plan(&self) -> io::Result<()> {
         let root = self.last_plan()?.root;
         let top = tree::if_exists(File::open(self.path(PLAN)))?;

@@ -3,8 +3,8 @@
 //! Resources receive the results of the preview. The apply runs each program again, but a program
 //! that generates a key or a file name then writes files that do not match those results.
 //!
-//! The files travel in the plan's record, so that they last as long as a saved plan or a review, and
-//! reach any host. Files that do not fit stay in `previews/` on the host that planned.
+//! The files travel in the plan's record, so that they last as long as a saved plan or a review,
+//! and reach any host. Files that do not fit stay in `previews/` on the host that planned.
 
 use std::fs;
 use std::io::{self, Read as _};
@@ -20,7 +20,7 @@ use super::{check_relative, owner};
 
 /// Maximum size of the files in a record, in bytes. Clients and members hold a record in memory.
 pub(super) const MAX_RECORDED_BYTES: u64 = 16 << 20;
-/// What each entry counts beyond its content, in bytes. Limits the number of entries in a record.
+/// The size of an entry without its content, in bytes. Limits the number of entries in a record.
 const ENTRY_BYTES: u64 = 1024;
 /// How long `previews/` keeps the files of a preview: the longest lifetime of a review.
 pub(super) const PREVIEW_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -87,7 +87,8 @@ impl PlanFiles<'_> {
         written: &Tree,
         room: u64,
     ) -> io::Result<Vec<RecordedFile>> {
-        // A record comes back from the client, and so must hold no more than an upload can: no link.
+        // A record comes back from the client, and so must hold no more than an upload can: no
+        // link.
         let size = |(path, entry): (&PathBuf, &Entry)| match entry {
             _ if path.to_str().is_none() => None,
             Entry::Link(_) => None,
@@ -128,10 +129,8 @@ impl PlanFiles<'_> {
     fn save_on_host(&self, id: &str, written: &Tree) -> io::Result<()> {
         let previews = self.storage.path(PREVIEWS);
         let _lock = self.storage.lock_files()?;
-        // A plan that is retried keeps the results of its first attempt.
-        if previews.join(id).try_exists()? {
-            return Ok(());
-        }
+        // A plan that is retried has read its data sources again.
+        tree::remove(&previews.join(id))?;
         let partial = previews.join(PARTIAL);
         tree::remove(&partial)?;
         let saved = self.storage.previews()?;

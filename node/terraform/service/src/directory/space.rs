@@ -16,8 +16,8 @@ use super::{FULL_DISK_HINT, WorkingDirectories, disk_error, tree};
 /// Growth that a nearly full disk still accepts, because the edit may be one that deletes resources.
 const SMALL_UPLOAD_BYTES: u64 = 256 << 10;
 
-/// What an idle stack gives up, in this order, if space is short. Each plan rebuilds `plan/`, but a
-/// saved plan may become stale without `previews/`.
+/// The directories that an idle stack gives up, in this order, if space is short. Each plan
+/// rebuilds `plan/`, but a saved plan may become stale without `previews/`.
 const EXPENDABLE: [&str; 2] = [PLAN, PREVIEWS];
 
 /// An upload that is about to be written to a stack's directory.

@@ -212,8 +212,8 @@ impl Storage {
         Ok(lock)
     }
 
-    /// Copies `entries` from the directory `plan` to the upload's directory under `staged/`. After the plan is
-    /// committed, [`Self::install`] updates `apply/` from that directory.
+    /// Copies `entries` from the directory `plan` to the upload's directory under `staged/`. After
+    /// the plan is committed, [`Self::install`] updates `apply/` from that directory.
     pub(super) fn stage(
         &self,
         manifest: &Manifest,
@@ -433,8 +433,8 @@ pub(super) fn pause() -> io::Result<()> {
     Ok(())
 }
 
-/// Opens a file, or creates it with mode 0600, so that the per-namespace Unix users can neither read
-/// nor lock the file.
+/// Opens a file, or creates it with mode 0600, so that the per-namespace Unix users can neither
+/// read nor lock the file.
 pub(super) fn create_private(path: &Path) -> io::Result<File> {
     let mut options = File::options();
     options.write(true).create(true).truncate(false);

@@ -20,8 +20,8 @@ use super::storage::{
 use super::usage::DirectoryInUse;
 use super::{space, tree};
 
-/// How long the directory of a stack that was only planned, or the files of an uncommitted apply, are
-/// kept. A commit takes seconds.
+/// How long the directory of a stack that was only planned, or the files of an uncommitted apply,
+/// are kept. A commit takes seconds.
 const UNUSED_FILES_TTL: Duration = Duration::from_secs(3600);
 
 /// How soon after one read of a drift check the next read is expected.
@@ -92,8 +92,8 @@ impl WorkingDirectories {
     }
 
     /// Brings a stack's working directory up to date before an action runs. Installs or fetches the
-    /// files of the newest revision, and makes the namespace's Unix user their owner. The files stay
-    /// until the result is dropped, which is `None` if the stack has no stored directory.
+    /// files of the newest revision, and makes the namespace's Unix user their owner. The files
+    /// stay until the result is dropped, which is `None` if the stack has no stored directory.
     ///
     /// # Errors
     ///
@@ -382,8 +382,8 @@ impl Candidate {
         Ok(false)
     }
 
-    /// Removes the previews of a deleted `stack`. If the directory stays, restores its trimmed files,
-    /// which the store will soon collect.
+    /// Removes the previews of a deleted `stack`. If the directory stays, restores its trimmed
+    /// files, which the store will soon collect.
     fn prepare_deletion(
         &self,
         stacks: &StoredStacks,
@@ -413,7 +413,8 @@ impl Candidate {
 }
 
 impl Storage {
-    /// Returns whether the directory has the files of an apply, or of a preview that may be applied.
+    /// Returns whether the directory has the files of an apply, or of a preview that may be
+    /// applied.
     fn holds_files(&self) -> bool {
         let previews = fs::read_dir(self.path(PREVIEWS));
         self.path(MANIFEST).exists() || previews.is_ok_and(|mut entries| entries.next().is_some())

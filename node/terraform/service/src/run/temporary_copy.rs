@@ -15,8 +15,8 @@ use super::Run;
 use crate::pin::contains_text;
 
 impl Run<'_> {
-    /// Handles a plan whose changes may result from the path of a temporary copy. A plan that can be
-    /// applied fails, and is repeated in `plan/`. Any other plan gets a warning.
+    /// Handles a plan whose changes may result from the path of a temporary copy. A plan that can
+    /// be applied fails, and is repeated in `plan/`. Any other plan gets a warning.
     pub(super) fn check_temporary_copy(
         &self,
         plan: &PlannedChanges,
