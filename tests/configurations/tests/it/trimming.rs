@@ -60,6 +60,40 @@ fn destroy_provisioner_gets_the_files_of_a_trimmed_stack_after_a_restart() {
 }
 
 #[test]
+fn daemon_of_a_provisioner_keeps_the_uploaded_files() {
+    let (project, idle) = applied();
+    // The daemon ends when the test removes its directories.
+    let source = r#"
+    resource "terraform_data" "a" {
+      provisioner "local-exec" {
+        command = <<-EOT
+          setsid sh -c 'touch started; while test -e started; do sleep 0.2; done' >/dev/null 2>&1 &
+          until test -e started; do sleep 0.1; done
+        EOT
+      }
+    }
+    output "cwd" { value = path.cwd }"#;
+    project.write("../served/main.tf", source);
+    project.write("../served/large", &"x".repeat(300_000));
+    project.ok(&["apply", "../served", "--yes"]);
+    let served = project
+        .ok(&["tofu", "-chdir=../served", "output", "-raw", "cwd"])
+        .out;
+    let served = Path::new(served.trim());
+    project.ok(&["plan", "../other"]);
+
+    // The pass that empties `plan/` has ended once a later pass has trimmed another directory.
+    let planned = served.display().to_string().replace("/apply", "/plan");
+    eventually("the plan's copy is removed", TEST_TIMEOUT, || {
+        let is_removed = !Path::new(&planned).join("large").exists();
+        is_removed.then_some(()).ok_or(String::new())
+    });
+    project.ok(&["stack", "check", ROOT]);
+    wait_until_trimmed(&project, &idle);
+    assert!(served.join("large").exists());
+}
+
+#[test]
 fn drift_check_restores_the_files_and_the_next_plan_is_empty() {
     let (project, directory) = applied();
     wait_until_trimmed(&project, &directory);

@@ -10,6 +10,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use anneal_changes::configuration::{DirectoryStore, StoredStack};
+use anneal_provider_core::process_id::has_daemon;
 use serde_json::Value as Json;
 
 use super::cache::Cache;
@@ -82,7 +83,8 @@ impl Cache<'_> {
             trimmable.contains(&**path)
                 && (known.entries.get(path)).is_some_and(|stored| stored.entry() == *entry)
         });
-        if occupied_bytes(&entries) < MIN_TRIMMED_BYTES {
+        // A daemon that a provisioner has started may open any file at any time.
+        if occupied_bytes(&entries) < MIN_TRIMMED_BYTES || has_daemon(&apply) {
             return Ok(());
         }
         let spared = spared()?;
