@@ -111,3 +111,28 @@ fn abandoned_stack_gets_its_trimmed_files_back() {
         fs::read(directory.join("lib/note")).map_err(|error| error.to_string())
     });
 }
+
+#[test]
+fn uncommitted_upload_is_removed_once_its_plan_is_stale() {
+    let (project, directory) = applied();
+    let apply = directory.ancestors().find(|it| it.ends_with("apply"));
+    let storage = apply.unwrap().parent().unwrap();
+    let installed = fs::read(storage.join("manifest.json")).unwrap();
+    let mut manifest: serde_json::Value = serde_json::from_slice(&installed).unwrap();
+    // A caller that is killed just before its commit leaves such a directory.
+    let [outdated, current] = [2, 3].map(|revision| {
+        let staged = storage.join(format!("staged/for-{revision}"));
+        manifest["id"] = format!("for-{revision}").into();
+        manifest["revision"] = revision.into();
+        fs::create_dir_all(staged.join("files")).unwrap();
+        fs::write(staged.join("manifest.json"), manifest.to_string()).unwrap();
+        staged
+    });
+
+    project.write("added.tf", r#"resource "terraform_data" "added" {}"#);
+    project.apply();
+    eventually("the outdated upload is removed", TEST_TIMEOUT, || {
+        (!outdated.exists()).then_some(()).ok_or(String::new())
+    });
+    assert!(current.exists());
+}

@@ -294,10 +294,15 @@ impl Cleanup {
 impl Candidate {
     fn resolve_staged(&self, stacks: &StoredStacks) -> io::Result<()> {
         for staged in &self.staged {
-            if let Some(Manifest { stack, .. }) = read_json(&staged.join(MANIFEST))? {
+            let mut is_outdated = false;
+            if let Some(manifest) = read_json::<Manifest>(&staged.join(MANIFEST))? {
+                // Decide before installing. Otherwise, the upload's own commit could come between
+                // the two steps, and its files would be discarded.
+                is_outdated = has_reached_revision(stacks, &manifest);
+                let stack = &manifest.stack;
                 install_committed(&self.storage, stacks, &stack.namespace, &stack.name)?;
             }
-            if is_expired(staged) {
+            if is_outdated || is_expired(staged) {
                 let _lock = self.storage.lock_files()?;
                 self.storage.discard(staged)?;
             }
@@ -448,6 +453,18 @@ fn install_committed(
     Pin::stored(&head.template).map_or(Ok(()), |pin| {
         storage.install(&pin.upload, id, &stacks.sandbox(namespace))
     })
+}
+
+/// Returns whether the stack has the revision for which `upload` was staged. The upload has then
+/// been committed, or its plan is stale. Idle revisions do not count, because they make no plan
+/// stale.
+fn has_reached_revision(stacks: &StoredStacks, upload: &Manifest) -> bool {
+    let key = &upload.stack;
+    let Some(stack) = stacks.reader().stack(&key.namespace, &key.name) else {
+        return false;
+    };
+    // Earlier releases recorded no revision.
+    upload.revision > 0 && stack.revision.0.saturating_sub(stack.idle_revisions) >= upload.revision
 }
 
 fn key(namespace: &str, name: &str, id: u64) -> StackKey {
