@@ -24,7 +24,7 @@ use tokio::runtime::Runtime;
 use crate::{
     cloud::Cloud,
     gate::{Call, Gate},
-    job::{Job, TOKEN_VARIABLE},
+    job::{Job, TOKEN_PREFIX, TOKEN_VARIABLE},
     parallel::in_parallel,
     registry::{self, PROVIDER},
     repository::{Repository, Root},
@@ -149,7 +149,7 @@ impl Fleet {
             ("ANNEAL_PASS_ENV", "REHEARSAL_*"),
             ("REHEARSAL_ENDPOINT", self.cloud.url()),
             ("REHEARSAL_GATE", self.gate.address()),
-            (TOKEN_VARIABLE, &format!("cloud-token-{number:06}")),
+            (TOKEN_VARIABLE, &format!("{TOKEN_PREFIX}{number:06}")),
         ]);
         Job {
             anneal: self.anneal.clone(),
@@ -213,14 +213,15 @@ impl Fleet {
         hosts.iter().filter(|it| it.is_up()).map(measure).collect()
     }
 
-    /// Describes the plans, programs and temporary files of the cluster. An idle cluster has none.
+    /// Describes the jobs' plans, programs and temporary files. An idle cluster has none.
     pub fn leftovers(&self) -> Vec<String> {
         let mut leftovers = match self.plans() {
             Ok(plans) => Vec::from_iter(plans.iter().map(|plan| format!("plan {plan}"))),
             Err(error) => vec![format!("unknown plans: {error}")],
         };
         for usage in self.measure(Usage::of) {
-            leftovers.extend(usage.programs.iter().map(|it| format!("process {it}")));
+            let programs = usage.job_programs.iter();
+            leftovers.extend(programs.map(|command| format!("process {command}")));
             let paths = usage.temporary.iter();
             leftovers.extend(paths.map(|path| format!("path {}", path.display())));
         }

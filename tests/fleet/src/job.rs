@@ -23,6 +23,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(300);
 const EXIT_POLL: Duration = Duration::from_millis(5);
 /// The variable that holds a job's cloud token.
 pub(crate) const TOKEN_VARIABLE: &str = "REHEARSAL_TOKEN";
+/// The beginning of every cloud token.
+pub(crate) const TOKEN_PREFIX: &str = "cloud-token-";
 
 /// A job in the directory of a root. Dropping the job removes its checkout.
 #[derive(Debug)]

@@ -9,6 +9,8 @@ use std::{
 use anneal_tests::hosts::Host;
 use rustix::process::Pid;
 
+use crate::job::TOKEN_PREFIX;
+
 /// The paths on a host's disk that exist only for a job. A final `*` in a name matches any ending.
 const TEMPORARY: [&str; 6] = [
     "tmp/*",
@@ -26,8 +28,8 @@ pub struct Usage {
     pub memory_mib: f64,
     /// The size of the data directory, the host directory and the temporary files, in MiB.
     pub disk_mib: f64,
-    /// The command lines of all processes but the member: plugins, supervisors and provisioners.
-    pub programs: Vec<String>,
+    /// The command lines of the plugins and provisioners that have a job's credentials.
+    pub job_programs: Vec<String>,
     /// The temporary files and directories.
     pub temporary: Vec<PathBuf>,
 }
@@ -35,19 +37,25 @@ pub struct Usage {
 impl Usage {
     /// Measures a running host.
     pub fn of(host: &Host) -> Self {
-        let processes = host.processes().into_iter();
-        let programs = processes.filter_map(|pid| {
-            let line = process_file(pid, "cmdline")?;
-            let arguments = Vec::from_iter(line.split_terminator('\0'));
-            (arguments.get(1) != Some(&"serve")).then(|| arguments.join(" "))
+        let processes = host.processes();
+        let job_programs = processes.iter().filter_map(|&pid| {
+            let has_token = process_file(pid, "environ")?.contains(TOKEN_PREFIX);
+            let command = process_file(pid, "cmdline")?.replace('\0', " ");
+            has_token.then_some(command)
         });
         let temporary = TEMPORARY.map(|pattern| expand(host.disk(), pattern));
         Self {
             memory_mib: Self::memory_mib(host),
             disk_mib: disk_mib(host.disk()),
-            programs: programs.collect(),
+            job_programs: job_programs.collect(),
             temporary: temporary.concat(),
         }
+    }
+
+    /// Counts the processes beside the member. These include plugins without credentials, which have
+    /// served a schema, and which a host keeps for some minutes.
+    pub fn programs(host: &Host) -> usize {
+        host.processes().len().saturating_sub(1)
     }
 
     /// Measures only the memory, which is quick. Pages of

@@ -39,6 +39,8 @@ pub(super) fn measure(fleet: &Fleet, flags: &Flags) -> Vec<Figure> {
     });
     let jobs = Vec::from_iter(roots.iter().map(|it| job(fleet, it, Role::Planner, &url)));
     let alone = plan_at_once(&jobs[..1]);
+    // The plugins of the applies must not count towards the peak.
+    thread::sleep(flags.rest());
 
     let mut samples = vec![fleet.measure(Usage::memory_mib)];
     let seconds = thread::scope(|scope| {

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anneal_tests::{SeededRng, TEST_TIMEOUT, eventually, hosts::HostGroup};
+use anneal_tests::{SeededRng, TEST_TIMEOUT, eventually, hosts::HostGroup, poll};
 
 use self::load::Load;
 use super::{
@@ -20,6 +20,9 @@ use crate::{Call, Fleet, Outcome, Usage};
 const GROWTH_FACTOR: f64 = 1.25;
 /// Covers caches and the Raft log, which have fixed limits that an idle start does not reach.
 const GROWTH_MARGIN_MIB: f64 = 64.0;
+
+/// How long a host may keep a plugin that has no job's credentials. Anneal keeps it for 5 minutes.
+const IDLE_PLUGIN_LIMIT: Duration = Duration::from_mins(6);
 
 pub(super) fn measure(fleet: &Fleet, flags: &Flags) -> Vec<Figure> {
     thread::sleep(flags.rest());
@@ -60,9 +63,20 @@ pub(super) fn measure(fleet: &Fleet, flags: &Flags) -> Vec<Figure> {
             &fleet.leftovers(),
         ),
     ];
+    figures.push(Figure::none(
+        "idle plugins that never exit",
+        lasting_programs(fleet),
+    ));
     figures.extend(growth("memory", [&before, &after], |it| it.memory_mib));
     figures.extend(growth("disk", [&before, &after], |it| it.disk_mib));
     figures
+}
+
+/// Waits until only the members are running, and returns the number of processes that remain.
+fn lasting_programs(fleet: &Fleet) -> usize {
+    let count = || fleet.measure(Usage::programs).into_iter().sum();
+    let _ = poll(IDLE_PLUGIN_LIMIT, || count() == 0);
+    count()
 }
 
 /// Compares the largest host before and after the jobs.

@@ -1,16 +1,19 @@
 //! Tests of a cluster that two teams use from CI. `make bench NAME=fleet` runs 200 roots.
 
-use anneal_test_fleet::{Call, Edit, Fleet, Outcome, Role, Root, Settings, in_parallel};
+use anneal_test_fleet::{Call, Edit, Fleet, Outcome, Role, Root, Settings, Usage, in_parallel};
 use anneal_tests::{TEST_TIMEOUT, binary, eventually, provider, skip};
 use rustix::process::Signal;
 
 const ROOTS: usize = 10;
 const RUNNERS: usize = 3;
 const APPLY: &[&str] = &["apply", "--yes"];
+const MIGRATION: &str = r#"resource "terraform_data" "migration" {
+  provisioner "local-exec" { command = "@COMMAND@" }
+}"#;
 
 /// The steps share a fleet, because starting the cluster and creating the stacks takes longest.
 #[test]
-fn teams_deploy_through_reviews_a_cancellation_and_a_lost_host() {
+fn teams_deploy_through_reviews_a_cancellation_and_lost_hosts() {
     if !rustix::process::geteuid().is_root() {
         skip("needs root, to switch users");
     }
@@ -28,7 +31,8 @@ fn teams_deploy_through_reviews_a_cancellation_and_a_lost_host() {
     review_a_change_of_the_shared_module(&fleet);
     outdate_a_review(&fleet);
     cancel_a_hung_plan(&fleet);
-    lose_a_host(&fleet);
+    lose_a_host_during_an_update(&fleet);
+    lose_a_host_during_a_provisioner(&fleet);
 
     fleet.apply_all(RUNNERS);
     assert_eq!(fleet.differences(), [""; 0]);
@@ -106,8 +110,7 @@ fn cancel_a_hung_plan(fleet: &Fleet) {
     });
 }
 
-/// Loses the host of an update whose output another root reads.
-fn lose_a_host(fleet: &Fleet) {
+fn lose_a_host_during_an_update(fleet: &Fleet) {
     let (reader, source) = reader_and_source(fleet);
     fleet.job(reader, Role::Operator).ok(APPLY);
     fleet.repository.push(source, &[Edit::ResizeDatabase]);
@@ -125,8 +128,43 @@ fn lose_a_host(fleet: &Fleet) {
 
     drop((update, refresh));
     apply.wait().succeeded();
+    replace_host(fleet, &lost);
+}
+
+fn lose_a_host_during_a_provisioner(fleet: &Fleet) {
+    let roots = &fleet.repository.roots()[..1];
+    let push = |command: &str| {
+        fleet.repository.push_file(roots, "migration.tf", |_| {
+            MIGRATION.replace("@COMMAND@", command)
+        });
+    };
+    push("sleep 600");
+    let job = fleet.job(&roots[0], Role::Operator);
+    let apply = job.start(APPLY);
+    let lost = eventually("the provisioner runs", TEST_TIMEOUT, || {
+        let hosts = fleet.measure(|host| (host.id().to_owned(), Usage::of(host).job_programs));
+        let is_provisioner = |command: &String| command.starts_with("sleep 600");
+        let found = hosts.iter().find(|it| it.1.iter().any(is_provisioner));
+        found.map(|it| it.0.clone()).ok_or(format!("{hosts:?}"))
+    });
+    fleet.change_hosts(|hosts| hosts.host(&lost).lose());
+    replace_host(fleet, &lost);
+
+    let finished = apply.wait();
+    let outcome = job.classify(&finished, None);
+    assert_eq!(outcome, Outcome::Interrupted, "{finished}");
+
+    // A provisioner that fails by itself must not be excused by the earlier interruption.
+    push("false");
+    let job = fleet.job(&roots[0], Role::Operator);
+    let finished = job.run(APPLY);
+    assert_eq!(job.classify(&finished, None), Outcome::Failed, "{finished}");
+    push("true");
+}
+
+fn replace_host(fleet: &Fleet, lost: &str) {
     fleet.change_hosts(|hosts| {
-        hosts.replace(&lost);
+        hosts.replace(lost);
         hosts.wait_until_healthy();
     });
 }
