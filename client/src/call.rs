@@ -251,13 +251,10 @@ impl Caller {
                     .await
                     .map_err(|_| timed_out(time_limit, false))?
                     .map_err(|status| classify_status(&status))?;
-                let response = send(channel).await;
-                if let (ResponseTimeout::Guarded(guard), Err(status)) =
-                    (response_timeout, &response)
-                {
-                    guard.observe(status, &member);
+                match response_timeout {
+                    ResponseTimeout::Guarded(guard) => guard.attempt(send(channel), &member).await,
+                    _ => send(channel).await,
                 }
-                response
             }
         };
         response.map_err(|status| classify_status(&status))

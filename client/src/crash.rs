@@ -7,16 +7,20 @@
 //! * the member reported the failure itself, for example when it lost its leadership or shut down;
 //! * the member stopped responding without closing the connection, as after a power failure or in a
 //!   network partition (this allows only one resend, because running out of memory looks the same);
+//! * the client itself was suspended, for example by Ctrl-Z, so that the member gave up on it;
 //! * the next leader has parts of the change in its log, so compilation had finished.
 
+use std::pin::pin;
 use std::sync::{
     Arc,
     atomic::{AtomicBool, AtomicU32, Ordering},
 };
+use std::time::{Duration, SystemTime};
 
 use anneal_proto::v1::{self, submit_chunk::Chunk, text_part::Kind};
 use futures_util::{Stream, StreamExt as _};
 use prost::Message as _;
+use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use crate::{
@@ -34,6 +38,10 @@ const INQUIRY_BASE: u64 = u64::MAX;
 /// Number of silent losses after which the client stops resending a submission. A silent loss is an
 /// attempt during which the member stops responding but leaves the connection open.
 const MAX_SILENT_LOSSES: u32 = 2;
+/// How often a waiting client checks that it is running.
+const WAKE_INTERVAL: Duration = Duration::from_secs(1);
+/// A member closes the connection of a client that has not answered a ping for this long.
+const MEMBER_PING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Specifies which member compiles a submitted template. If compilation causes a crash, this is the
 /// member that crashes.
@@ -83,12 +91,37 @@ impl CrashGuard {
         })
     }
 
+    /// Awaits the `response` to one attempt, and [observes](Self::observe) its failure.
+    pub(crate) async fn attempt<T>(
+        &self,
+        response: impl Future<Output = Result<T, Status>>,
+        member: &v1::ClusterStatus,
+    ) -> Result<T, Status> {
+        let mut response = pin!(response);
+        let mut was_suspended = false;
+        let result = loop {
+            // Unlike the monotonic clock, the wall clock also runs while the machine sleeps.
+            let before = SystemTime::now();
+            let result = timeout(WAKE_INTERVAL, &mut response).await;
+            was_suspended |= before.elapsed().is_ok_and(|it| it >= MEMBER_PING_TIMEOUT);
+            if let Ok(result) = result {
+                break result;
+            }
+        };
+        match &result {
+            Err(_) if was_suspended => self.uploaded.store(false, Ordering::Relaxed),
+            Err(status) => self.observe(status, member),
+            Ok(_) => {}
+        }
+        result
+    }
+
     /// Stops further retries if the gRPC error `status` suggests that the submission crashed a
     /// member.
     ///
     /// `member` is the cluster status that the endpoint reported before the attempt. That report
     /// shows whether the endpoint was the leader or only forwarded the request.
-    pub(crate) fn observe(&self, status: &Status, member: &v1::ClusterStatus) {
+    fn observe(&self, status: &Status, member: &v1::ClusterStatus) {
         let uploaded = self.uploaded.swap(false, Ordering::Relaxed);
         let is_lost = matches!(
             classify_status(status),

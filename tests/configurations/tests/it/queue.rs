@@ -57,8 +57,8 @@ pub(crate) fn wait_for_plans(anneal: &Anneal, states: &[&str]) -> Vec<Value> {
     })
 }
 
-fn terminate(child: &Child) {
-    let kill = format!("kill -TERM {}", child.id());
+fn signal(child: &Child, name: &str) {
+    let kill = format!("kill -{name} {}", child.id());
     let status = Command::new("sh").args(["-c", &kill]).status().unwrap();
     assert!(status.success());
 }
@@ -171,7 +171,7 @@ fn signal_ends_the_programs_of_a_local_plan() {
         let project = hanging();
         let caller = spawn(&project.anneal(), command);
         wait_for_programs(&project, 1);
-        terminate(&caller);
+        signal(&caller, "TERM");
         failure(caller);
         wait_for_programs(&project, 0);
     }
@@ -192,9 +192,22 @@ fn signal_ends_a_plan_that_follows_an_apply() {
     project.write("main.tf", &source);
     let caller = spawn(&project.anneal(), &["apply", "--yes"]);
     wait_for_programs(&project, 1);
-    terminate(&caller);
+    signal(&caller, "TERM");
     wait_for_programs(&project, 0);
     failure(caller);
+}
+
+#[test]
+fn plan_of_a_suspended_caller_ends_and_is_repeated_when_the_caller_continues() {
+    let project = hanging().served();
+    let caller = spawn(&project.anneal(), &["plan"]);
+    wait_for_programs(&project, 1);
+    signal(&caller, "STOP");
+    wait_for_programs(&project, 0);
+    project.write("../mode", "");
+    signal(&caller, "CONT");
+    let output = caller.wait_with_output().unwrap();
+    assert!(output.status.success(), "{output:?}");
 }
 
 #[test]
