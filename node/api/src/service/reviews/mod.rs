@@ -350,9 +350,9 @@ fn wrong_state(entry: &Entry) -> Status {
             return again();
         }
         format!(
-            "the cluster requests another review while the stack is out of date, so run `anneal \
-             review list --namespace {}`",
-            review.namespace
+            "run `anneal stack show {} --namespace {}` to see whether the stack is still out of \
+             date, and whether the cluster can plan it again",
+            review.stack, review.namespace
         )
     };
     let id = &review.id;
