@@ -106,7 +106,7 @@ fn only_a_plan_that_can_be_applied_waits_if_its_directory_may_cause_a_change() {
     let slow = spawn(&project, &["plan"], "../slow");
     let gate = hold(&project, "../slow");
     let shown = project.ok(&["plan"]);
-    let warning = "terraform_data.a may only result from";
+    let warning = "may have caused the change of terraform_data.a";
     assert!(
         (shown.out + &shown.err)
             .replace('\n', " ")

@@ -176,24 +176,29 @@ fn changing_the_user_keeps_objects_and_generated_files() {
 fn programs_own_the_restored_files_and_cannot_change_those_of_another_stack() {
     require_root();
     let cluster = Fixture::start(1);
-    cluster.project.write("large", &"x".repeat(300_000));
+    cluster.project.write("../lib/large", &"x".repeat(300_000));
+    cluster.project.write("../lib/main.tf", "");
+    cluster
+        .project
+        .write("lib.tf", r#"module "lib" { source = "../lib" }"#);
     let directories = [("red", "61205"), ("blue", "61206")].map(|(team, user)| {
         cluster.set_policy(team, &["--user", user]);
         let directory = r#"output "directory" { value = path.cwd }"#;
         cluster.apply(team, &(local_exec("true") + directory));
         cluster.output(team, "directory")
     });
-    let red = Path::new(&directories[0]).join("large");
+    let red = Path::new(&directories[0]).with_file_name("lib/large");
     eventually("the idle stack is trimmed", TEST_TIMEOUT, || {
         (!red.exists()).then_some(()).ok_or(String::new())
     });
-    let append = local_exec("echo >> large").replace("data\" \"local-exec", "data\" \"append");
+    let append =
+        local_exec("echo >> ../lib/large").replace("data\" \"local-exec", "data\" \"append");
     cluster.apply("red", &append);
     let restored = fs::metadata(red).unwrap();
     assert_eq!((restored.uid(), restored.len()), (61205, 300_001));
     cluster.apply(
         "blue",
-        &(local_exec("true") + &output(r#"length(file("large"))"#)),
+        &(local_exec("true") + &output(r#"length(file("../lib/large"))"#)),
     );
     assert_eq!(cluster.output("blue", "result"), "300000");
 }

@@ -152,7 +152,8 @@ fn trim_unless_busy(
         };
         cache.trim(&store, || {
             let (stored, _) = stacks.read(stack.id).map_err(io::Error::other)?;
-            Ok(trim::named_paths(&stored, &storage.path(APPLY)))
+            let root = storage.manifest()?.unwrap_or_default().root;
+            Ok(trim::named_paths(&stored, &storage.path(APPLY), &root))
         })?;
     }
     Ok(true)

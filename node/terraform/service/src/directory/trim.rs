@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use anneal_changes::configuration::{DirectoryStore, StoredStack};
-use anneal_provider_core::process_id::has_daemon;
+use anneal_provider_core::{Sandbox, process_id::has_daemon};
 use serde_json::Value as Json;
 
 use super::cache::Cache;
@@ -47,6 +47,25 @@ impl Storage {
             File::open(&self.0)?.sync_all()?;
         }
         Ok(())
+    }
+
+    /// Removes the unchanged uploads of a destroyed stack, whose `apply/` stays for the files that
+    /// its provisioners have written.
+    pub(super) fn remove_uploads(&self, manifest: &Manifest, sandbox: &Sandbox) -> io::Result<()> {
+        let apply = self.path(APPLY);
+        let trimmable = manifest.trimmable();
+        owner::run_as(sandbox, || {
+            let mut entries = tree::scan(&apply)?;
+            entries.retain(|path, entry| {
+                trimmable.contains(&**path)
+                    && !matches!(entry, Entry::Link(_))
+                    && !self.is_written((path, entry), manifest, sandbox)
+            });
+            if occupied_bytes(&entries) < MIN_TRIMMED_BYTES {
+                return Ok(());
+            }
+            (entries.keys().rev()).try_for_each(|path| remove_if_permitted(&apply.join(path)))
+        })
     }
 }
 
@@ -111,13 +130,8 @@ impl Cache<'_> {
                         && !(self.storage).is_written((path, entry), &known.manifest, self.sandbox)
                 }
             };
-            if !is_unchanged {
-                continue;
-            }
-            match tree::remove_unless_filled(&target) {
-                // An action has made the file's directory read-only.
-                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
-                removed => removed?,
+            if is_unchanged {
+                remove_if_permitted(&target)?;
             }
         }
         Ok(())
@@ -156,6 +170,14 @@ impl Cache<'_> {
     }
 }
 
+fn remove_if_permitted(path: &Path) -> io::Result<()> {
+    match tree::remove_unless_filled(path) {
+        // An action has made the file's directory read-only.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        removed => removed,
+    }
+}
+
 fn occupied_bytes(entries: &Tree) -> u64 {
     let size = |entry: &Entry| match entry {
         Entry::File { bytes, .. } => bytes.next_multiple_of(BLOCK_BYTES),
@@ -175,13 +197,20 @@ fn is_missing(existing: &Tree, path: &Path, stored: &Stored) -> bool {
     }
 }
 
-/// Returns the beginnings of the paths in `apply` that the stack's objects name absolutely. Such an
-/// object, like a container with a mounted directory, may open the files at any time.
-pub(super) fn named_paths(stack: &StoredStack, apply: &Path) -> Vec<String> {
+/// Returns the beginnings of the paths in `apply` that something outside Anneal may open at any time,
+/// like a container with a mounted directory.
+///
+/// These are the paths that the stack's objects and provisioners name absolutely, and the directory
+/// of the `root` module, which a command can hand out as `$PWD`.
+pub(super) fn named_paths(stack: &StoredStack, apply: &Path, root: &Path) -> Vec<String> {
     let top = apply.to_string_lossy();
     let instances = stack.instances.iter();
     let mut pending = Vec::from_iter(instances.flat_map(|it| it.attributes.values()));
-    let mut found = BTreeSet::new();
+    let mut found = BTreeSet::from([root.join("").display().to_string()]);
+    for instance in &stack.instances {
+        let body = String::from_utf8_lossy(&instance.body);
+        found.extend(body.split(&*top).skip(1).filter_map(leading_path));
+    }
     while let Some(value) = pending.pop() {
         match value {
             Json::Array(items) => pending.extend(items),
@@ -209,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn absolute_paths_are_found_inside_attributes() {
+    fn absolute_paths_are_found_inside_attributes_and_commands() {
         let attributes = json!({
             "volumes": [{"host_path": "/s/apply/app/../conf"}],
             "command": "run -v /s/apply/app/data:/data -f '/s/apply/my file' /s/other",
@@ -218,11 +247,12 @@ mod tests {
         let stack = StoredStack {
             instances: vec![StoredInstance {
                 attributes: serde_json::from_value(attributes).unwrap(),
+                body: r#"{"command":"ln -s /s/apply/site.conf /etc"}"#.into(),
                 ..StoredInstance::default()
             }],
             ..StoredStack::default()
         };
-        let named = named_paths(&stack, Path::new("/s/apply"));
-        assert_eq!(named, ["app/data", "conf", "my"]);
+        let named = named_paths(&stack, Path::new("/s/apply"), Path::new("app"));
+        assert_eq!(named, ["app/", "app/data", "conf", "my", "site.conf"]);
     }
 }

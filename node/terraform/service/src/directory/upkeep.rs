@@ -352,10 +352,13 @@ impl Candidate {
             let manifest = storage
                 .manifest()?
                 .filter(|manifest| manifest.stack == *destroyed);
-            let is_obsolete = is_obsolete
-                && (is_stale_copy
-                    || !(manifest.as_ref())
-                        .is_some_and(|it| storage.may_hold_backup(it, &sandbox)));
+            let kept = (manifest.as_ref()).filter(|it| {
+                is_obsolete && !is_stale_copy && storage.may_hold_backup(it, &sandbox)
+            });
+            if let Some(manifest) = kept {
+                storage.remove_uploads(manifest, &sandbox)?;
+            }
+            let is_obsolete = is_obsolete && kept.is_none();
             if is_obsolete && manifest.is_some() {
                 tree::remove(&storage.path(APPLY))?;
                 tree::remove(&storage.path(MANIFEST))?;

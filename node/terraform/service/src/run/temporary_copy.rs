@@ -41,7 +41,7 @@ impl Run<'_> {
         let summary =
             "another plan of this stack is running, so this plan used a temporary directory";
         Ok(Some(Diagnostic::warning(summary).with_detail(format!(
-            "The change of {changed} may only result from that directory's path. To be sure, plan \
+            "That directory's path may have caused the change of {changed}. To be sure, plan \
              again when the other plan has ended."
         ))))
     }
