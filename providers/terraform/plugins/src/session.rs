@@ -195,7 +195,13 @@ impl Sessions {
         } else {
             host
         };
-        Ok(host.in_sandbox(PluginSandbox::of(&place.sandbox, false)?))
+        let sandbox = PluginSandbox::of(&place.sandbox, false)?;
+        let mut timeouts = PluginTimeouts::default();
+        // A plugin that only serves a schema or validates has the run's credentials too.
+        if sandbox.as_ref().is_some_and(|it| it.run.is_some()) {
+            timeouts.idle = RENEWED_IDLE_TIMEOUT;
+        }
+        Ok(host.with_timeouts(timeouts).in_sandbox(sandbox))
     }
 
     /// Sets the members from which missing plugins are downloaded.
