@@ -44,6 +44,7 @@ mod owner;
 mod plan_copy;
 mod previews;
 mod space;
+mod spared;
 mod storage;
 mod tree;
 mod trim;

@@ -16,7 +16,7 @@ resource "terraform_data" "a" {
   provisioner "local-exec" { command = "echo generated > ../lib/key; ls ${abspath("../lib/linked")}" }
   provisioner "local-exec" {
     when    = destroy
-    command = "cat ../lib/key ../lib/texts/note > @LOG@"
+    command = "cd ../lib; cat key texts/note > @LOG@"
   }
 }
 resource "terraform_data" "mount" { input = "${abspath("../lib/conf")}:/etc/app" }
@@ -28,7 +28,7 @@ fn applied() -> (Project, PathBuf) {
     let project = Project::new("").with_provider().served();
     let log = project.path("../log").display().to_string();
     project.write("main.tf", &(SOURCE.replace("@LOG@", &log) + LIBRARY));
-    project.write("../lib/large", &"x".repeat(300_000));
+    project.write("../lib/large", &"x".repeat(1_100_000));
     project.write("../lib/texts/note", "uploaded\n");
     for empty in [
         "lib/main.tf",
@@ -77,6 +77,36 @@ fn destroy_provisioner_gets_the_files_of_a_trimmed_stack_after_a_restart() {
         lib.join("key").exists(),
         "a destroy provisioner's backup would stay"
     );
+}
+
+#[test]
+fn links_that_a_provisioner_has_handed_out_keep_their_targets() {
+    let project = Project::new("").served();
+    let module = r#"
+    resource "terraform_data" "a" {
+      provisioner "local-exec" { command = "ln -s $PWD/${path.module}/unit @OUT@/module" }
+      provisioner "local-exec" {
+        working_dir = "../lib/conf"
+        command     = "ln -s $PWD/site @OUT@/directory"
+      }
+    }"#;
+    let out = project.path("../links");
+    fs::create_dir(&out).unwrap();
+    let module = module.replace("@OUT@", out.to_str().unwrap());
+    project.write("main.tf", LIBRARY);
+    project.write("../lib/main.tf", &module);
+    project.write("../lib/unit", "module");
+    project.write("../lib/conf/site", "directory");
+    project.write("../lib/large", &"x".repeat(1_100_000));
+    project.write("../other/main.tf", "");
+    project.apply();
+
+    project.ok(&["plan", "../other"]);
+    let root = PathBuf::from(project.output("cwd").as_str().unwrap());
+    wait_until_removed(&root.with_file_name("lib/large"));
+    for name in ["module", "directory"] {
+        assert_eq!(fs::read_to_string(out.join(name)).unwrap(), name);
+    }
 }
 
 #[test]

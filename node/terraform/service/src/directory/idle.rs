@@ -10,8 +10,9 @@ use anneal_changes::configuration::StoredStacks;
 use super::cache::{Cache, Marker};
 use super::plan_copy::NEXT_STEP_TIME;
 use super::previews::PREVIEW_TTL;
+use super::spared::NamedPaths;
 use super::storage::{APPLY, LOCK, MARKER, StackKey, Storage, read_json};
-use super::{WorkingDirectories, tree, trim};
+use super::{WorkingDirectories, tree};
 
 /// How much longer the directory that was used last is kept. Commands for one stack come in series,
 /// and a single directory does not let the disk usage grow with the number of stacks.
@@ -153,7 +154,7 @@ fn trim_unless_busy(
         cache.trim(&store, || {
             let (stored, _) = stacks.read(stack.id).map_err(io::Error::other)?;
             let root = storage.manifest()?.unwrap_or_default().root;
-            Ok(trim::named_paths(&stored, &storage.path(APPLY), &root))
+            Ok(NamedPaths::of(&stored, &storage.path(APPLY), &root))
         })?;
     }
     Ok(true)

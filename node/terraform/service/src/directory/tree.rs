@@ -28,6 +28,17 @@ pub(super) enum Entry {
     },
 }
 
+impl Entry {
+    /// Returns the space that the entry takes on most file systems, in bytes.
+    pub(super) fn occupied_bytes(&self) -> u64 {
+        const BLOCK_BYTES: u64 = 4096;
+        match self {
+            Self::File { bytes, .. } => bytes.next_multiple_of(BLOCK_BYTES),
+            Self::Directory | Self::Link(_) => BLOCK_BYTES,
+        }
+    }
+}
+
 /// The entries of a tree, by their paths from the top. Parents sort before their children.
 pub(super) type Tree = BTreeMap<PathBuf, Entry>;
 

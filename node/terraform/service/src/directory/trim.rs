@@ -9,20 +9,18 @@ use std::io;
 use std::path::Path;
 use std::sync::LazyLock;
 
-use anneal_changes::configuration::{DirectoryStore, StoredStack};
+use anneal_changes::configuration::DirectoryStore;
 use anneal_provider_core::{Sandbox, process_id::has_daemon};
-use serde_json::Value as Json;
 
 use super::cache::Cache;
 use super::listing::{Listing, Stored};
+use super::owner;
+use super::spared::NamedPaths;
 use super::storage::{APPLY, Manifest, Storage, TRIMMED};
 use super::tree::{self, Entry, Tree};
-use super::{outputs, owner};
 
 /// An upload that occupies fewer bytes is not worth restoring for each drift check.
 const MIN_TRIMMED_BYTES: u64 = 256 << 10;
-/// The space that most file systems give even the smallest file, in bytes.
-const BLOCK_BYTES: u64 = 4096;
 
 /// The content of [`TRIMMED`] while `apply/` is whole. Restored files are not synced, so they count
 /// only until the host restarts.
@@ -80,12 +78,11 @@ impl Manifest {
 }
 
 impl Cache<'_> {
-    /// Trims `apply/`, which nobody may be using. `spared` returns the beginnings of the paths that
-    /// must stay.
+    /// Trims `apply/`, which nobody may be using. `named` returns the paths that the stack names.
     pub(super) fn trim(
         &self,
         store: &DirectoryStore,
-        spared: impl FnOnce() -> io::Result<Vec<String>>,
+        named: impl FnOnce() -> io::Result<NamedPaths>,
     ) -> io::Result<()> {
         let _cache_lock = self.storage.lock_cache()?;
         if store.home.is_none() {
@@ -97,7 +94,8 @@ impl Cache<'_> {
         let trimmable = known.manifest.trimmable();
         let apply = self.storage.path(APPLY);
         let _files_lock = self.storage.lock_files_for(self.sandbox)?;
-        let mut entries = owner::run_as(self.sandbox, || tree::scan(&apply))?;
+        let existing = owner::run_as(self.sandbox, || tree::scan(&apply))?;
+        let mut entries = existing.clone();
         entries.retain(|path, entry| {
             trimmable.contains(&**path)
                 && (known.entries.get(path)).is_some_and(|stored| stored.entry() == *entry)
@@ -106,12 +104,10 @@ impl Cache<'_> {
         if occupied_bytes(&entries) < MIN_TRIMMED_BYTES || has_daemon(&apply) {
             return Ok(());
         }
-        let spared = spared()?;
+        let spared = named()?.spare(&existing, &apply);
         entries.retain(|path, _| {
-            let name = path.to_string_lossy();
             let file = known.entries[path].file();
-            !spared.iter().any(|start| name.starts_with(start))
-                && file.is_none_or(|(id, _)| store.files.contains(id))
+            !spared.contains(path) && file.is_none_or(|(id, _)| store.files.contains(id))
         });
         self.storage.mark_trimmed()?;
         owner::run_as(self.sandbox, || self.remove_unchanged(&entries, &known))
@@ -179,11 +175,7 @@ fn remove_if_permitted(path: &Path) -> io::Result<()> {
 }
 
 fn occupied_bytes(entries: &Tree) -> u64 {
-    let size = |entry: &Entry| match entry {
-        Entry::File { bytes, .. } => bytes.next_multiple_of(BLOCK_BYTES),
-        Entry::Directory | Entry::Link(_) => BLOCK_BYTES,
-    };
-    entries.values().map(size).sum()
+    entries.values().map(Entry::occupied_bytes).sum()
 }
 
 fn is_missing(existing: &Tree, path: &Path, stored: &Stored) -> bool {
@@ -194,65 +186,5 @@ fn is_missing(existing: &Tree, path: &Path, stored: &Stored) -> bool {
         // A file or link that an action has put in the place of a directory must stay.
         None => (path.ancestors().filter_map(|parent| existing.get(parent)))
             .all(|entry| *entry == Entry::Directory),
-    }
-}
-
-/// Returns the beginnings of the paths in `apply` that something outside Anneal may open at any time,
-/// like a container with a mounted directory.
-///
-/// These are the paths that the stack's objects and provisioners name absolutely, and the directory
-/// of the `root` module, which a command can hand out as `$PWD`.
-pub(super) fn named_paths(stack: &StoredStack, apply: &Path, root: &Path) -> Vec<String> {
-    let top = apply.to_string_lossy();
-    let instances = stack.instances.iter();
-    let mut pending = Vec::from_iter(instances.flat_map(|it| it.attributes.values()));
-    let mut found = BTreeSet::from([root.join("").display().to_string()]);
-    for instance in &stack.instances {
-        let body = String::from_utf8_lossy(&instance.body);
-        found.extend(body.split(&*top).skip(1).filter_map(leading_path));
-    }
-    while let Some(value) = pending.pop() {
-        match value {
-            Json::Array(items) => pending.extend(items),
-            Json::Object(fields) => pending.extend(fields.values()),
-            Json::String(text) => found.extend(text.split(&*top).skip(1).filter_map(leading_path)),
-            _ => {}
-        }
-    }
-    Vec::from_iter(found)
-}
-
-/// Returns the relative path with which `text` starts. Ending the path too early only spares more.
-fn leading_path(text: &str) -> Option<String> {
-    let is_in_path = |it: char| it.is_alphanumeric() || "/._-".contains(it);
-    let path = text.split(|it| !is_in_path(it)).next()?;
-    let path = outputs::resolve(Path::new(""), path.trim_start_matches('/'))?;
-    Some(path.display().to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use anneal_changes::configuration::StoredInstance;
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn absolute_paths_are_found_inside_attributes_and_commands() {
-        let attributes = json!({
-            "volumes": [{"host_path": "/s/apply/app/../conf"}],
-            "command": "run -v /s/apply/app/data:/data -f '/s/apply/my file' /s/other",
-            "relative": "app/script",
-        });
-        let stack = StoredStack {
-            instances: vec![StoredInstance {
-                attributes: serde_json::from_value(attributes).unwrap(),
-                body: r#"{"command":"ln -s /s/apply/site.conf /etc"}"#.into(),
-                ..StoredInstance::default()
-            }],
-            ..StoredStack::default()
-        };
-        let named = named_paths(&stack, Path::new("/s/apply"), Path::new("app"));
-        assert_eq!(named, ["app/", "app/data", "conf", "my", "site.conf"]);
     }
 }

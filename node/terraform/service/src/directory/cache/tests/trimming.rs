@@ -1,6 +1,7 @@
 //! Trims a stack's directory, and uses it again.
 
 use super::*;
+use crate::directory::spared::NamedPaths;
 use crate::directory::storage::TRIMMED;
 
 impl Cluster {
@@ -13,7 +14,13 @@ impl Cluster {
 
     /// Returns the paths that remain.
     fn trim(&self, host: &str, spared: &[&str]) -> Vec<String> {
-        let spared = || Ok(Vec::from_iter(spared.iter().map(ToString::to_string)));
+        let spared = || {
+            let mut named = NamedPaths::default();
+            named
+                .absolute
+                .extend(spared.iter().map(ToString::to_string));
+            Ok(named)
+        };
         self.on(host, |cache| cache.trim(&self.log.borrow(), spared));
         Vec::from_iter(self.tree(host).keys().map(|it| it.display().to_string()))
     }
