@@ -7,6 +7,9 @@
 //! * the member reported the failure itself, for example when it lost its leadership or shut down;
 //! * the member stopped responding without closing the connection, as after a power failure or in a
 //!   network partition (this allows only one resend, because running out of memory looks the same);
+//! * the submission is a Terraform configuration, and the cluster has other voters. A leader waits
+//!   for the plans of many jobs at once, all of which would otherwise fail with it. This too allows
+//!   only one resend, as when a member to which the leader has delegated a plan dies;
 //! * the client itself was suspended, for example by Ctrl-Z, so that the member gave up on it;
 //! * the next leader has parts of the change in its log, so compilation had finished.
 
@@ -35,9 +38,8 @@ const LEADER_LOST: &str = "anneal-leader-lost";
 /// cannot change the stack, and only reveals whether an earlier request with the same id was
 /// committed.
 const INQUIRY_BASE: u64 = u64::MAX;
-/// Number of silent losses after which the client stops resending a submission. A silent loss is an
-/// attempt during which the member stops responding but leaves the connection open.
-const MAX_SILENT_LOSSES: u32 = 2;
+/// Number of members that may be lost during a submission before the client stops resending it.
+const MAX_LOSSES: u32 = 2;
 /// How often a waiting client checks that it is running.
 const WAKE_INTERVAL: Duration = Duration::from_secs(1);
 /// A member closes the connection of a client that has not answered a ping for this long.
@@ -60,10 +62,11 @@ pub(crate) enum CompiledBy {
 #[derive(Debug)]
 pub(crate) struct CrashGuard {
     compiled_by: CompiledBy,
+    is_configuration: bool,
     /// Whether the current attempt has finished uploading the submission. Compilation starts after
     /// the upload, so a failure before then is not blamed on the template.
     uploaded: Arc<AtomicBool>,
-    silent_losses: AtomicU32,
+    losses: AtomicU32,
     tripped: AtomicBool,
 }
 
@@ -71,9 +74,18 @@ impl CrashGuard {
     pub(crate) fn new(compiled_by: CompiledBy) -> Self {
         Self {
             compiled_by,
+            is_configuration: false,
             uploaded: Arc::default(),
-            silent_losses: 0.into(),
+            losses: 0.into(),
             tripped: false.into(),
+        }
+    }
+
+    /// Creates the guard of a submission that the leader compiles or plans.
+    pub(crate) fn for_leader(header: &v1::SubmitHeader) -> Self {
+        Self {
+            is_configuration: header.configuration.is_some(),
+            ..Self::new(CompiledBy::Leader)
         }
     }
 
@@ -146,8 +158,9 @@ impl CrashGuard {
             "leader_unreachable" => status.metadata().contains_key(LEADER_LOST),
             _ => return,
         };
-        let trips = has_crashed
-            || self.silent_losses.fetch_add(1, Ordering::Relaxed) + 1 >= MAX_SILENT_LOSSES;
+        let tolerates_crash = self.is_configuration && member.voters > 1;
+        let losses = self.losses.fetch_add(1, Ordering::Relaxed) + 1;
+        let trips = (has_crashed && !tolerates_crash) || losses >= MAX_LOSSES;
         self.tripped.store(trips, Ordering::Relaxed);
     }
 
@@ -198,4 +211,35 @@ pub(crate) fn inquiry(
 pub(crate) fn had_compiled(rejection: &Error) -> bool {
     let refusal = rejection.refusal();
     refusal.is_some_and(|refusal| refusal.reason == "stage_incomplete")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns how many leaders of a cluster with `voters` may crash before the guard trips.
+    fn tolerated_crashes(configuration: Option<v1::Configuration>, voters: u32) -> usize {
+        let guard = CrashGuard::for_leader(&v1::SubmitHeader {
+            configuration,
+            ..Default::default()
+        });
+        let leader = v1::ClusterStatus {
+            voters,
+            ..Default::default()
+        };
+        let survives = |_: &u32| {
+            guard.uploaded.store(true, Ordering::Relaxed);
+            guard.observe(&Status::unknown("transport error"), &leader);
+            !guard.has_tripped()
+        };
+        (0..5).take_while(survives).count()
+    }
+
+    #[test]
+    fn only_a_configuration_is_resent_after_a_crash_and_only_once() {
+        let configuration = || Some(v1::Configuration::default());
+        assert_eq!(tolerated_crashes(configuration(), 3), 1);
+        assert_eq!(tolerated_crashes(configuration(), 1), 0);
+        assert_eq!(tolerated_crashes(None, 3), 0);
+    }
 }

@@ -72,7 +72,7 @@ impl Client {
         let (effect, documents) = (SideEffect::Mutation(request_id), &documents);
         let mut may_resend = true;
         loop {
-            let guard = &CrashGuard::new(CompiledBy::Leader);
+            let guard = &CrashGuard::for_leader(header);
             let send = |channel| async move {
                 let chunks = guard.watch(encode(header.clone(), documents.clone()));
                 stacks_stub(channel).submit(chunks).await
@@ -149,7 +149,8 @@ impl Client {
         documents: Vec<v1::TextPart>,
     ) -> Result<Preview, Error> {
         Box::pin(self.require_support(header)).await?;
-        let (guard, documents) = (&CrashGuard::new(CompiledBy::Leader), &documents);
+        let guard = &CrashGuard::for_leader(header);
+        let documents = &documents;
         let header = &v1::SubmitHeader {
             reports_progress: self.plan_progress.is_some(),
             ..header.clone()

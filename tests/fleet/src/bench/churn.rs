@@ -89,8 +89,8 @@ fn growth(name: &str, usages: [&[Usage]; 2], mib: fn(&Usage) -> f64) -> [Figure;
     ]
 }
 
-/// Restarts every host after a quarter of `duration`. At half time, loses a host during a change,
-/// and replaces the host an eighth of `duration` later.
+/// Restarts every host after a quarter of `duration`. At half time, loses the leader's host during
+/// a change, and replaces the host an eighth of `duration` later.
 fn inject_faults(fleet: &Fleet, load: &Load<'_>, duration: Duration) {
     let started = Instant::now();
     let sleep_until = |time: Duration| thread::sleep(time.saturating_sub(started.elapsed()));
@@ -106,6 +106,7 @@ fn inject_faults(fleet: &Fleet, load: &Load<'_>, duration: Duration) {
         let host = hold.calls().iter().find_map(|call| fleet.host_of(call));
         host.ok_or_else(|| "no change".to_owned())
     });
+    make_leader(fleet, &lost);
     fleet.change_hosts(|hosts| hosts.host(&lost).lose());
     drop(hold);
     load.log(&format!("{lost} is lost"));
@@ -116,6 +117,16 @@ fn inject_faults(fleet: &Fleet, load: &Load<'_>, duration: Duration) {
     });
     load.log(&format!("{lost} is replaced"));
     sleep_until(duration);
+}
+
+/// Makes `host` the leader, through which the plans of all jobs pass, and lets the jobs find it.
+fn make_leader(fleet: &Fleet, host: &str) {
+    let addresses = fleet.measure(|it| (it.id() == host).then(|| it.address().to_owned()));
+    let address = addresses.into_iter().flatten().next().expect("a host");
+    eventually("the leadership is transferred", TEST_TIMEOUT, || {
+        (fleet.admin()).json(&["cluster", "transfer-leader", &address])
+    });
+    thread::sleep(Duration::from_secs(1));
 }
 
 fn restart_in_turn(hosts: &mut HostGroup) {

@@ -1,10 +1,10 @@
-//! Tests the listing and cancellation of a plan that passes through several members.
+//! Tests the listing, cancellation and repetition of a plan that passes through several members.
 
 use anneal_test_support::{TEST_TIMEOUT, eventually};
 
 use super::MEMBERS;
 use super::directories::at_home_on_follower;
-use crate::progress::SlowBackend;
+use crate::progress::{READING, SlowBackend, finish, start_until};
 use crate::queue::{failure, spawn, wait_for_plans};
 
 #[test]
@@ -35,4 +35,17 @@ fn delegated_plan_is_listed_once_and_ends_on_its_host() {
     let printed = failure(caller);
     assert!(printed.contains("the plan was cancelled by"), "{printed}");
     wait_for_plans(&follower, &[]);
+}
+
+#[test]
+fn plan_is_repeated_when_the_leader_dies() {
+    let (mut cluster, home) = at_home_on_follower();
+    let backend = SlowBackend::read_by(&cluster.project);
+    let leader = (home + 1) % MEMBERS;
+    let follower = cluster.through((home + 2) % MEMBERS);
+    let caller = start_until((&cluster.project, &follower), &["plan"], READING);
+    cluster.members[leader].kill();
+    backend.respond("200 OK");
+    let plan = finish(&cluster.project, caller);
+    assert!(plan.contains("No changes"), "{plan}");
 }
