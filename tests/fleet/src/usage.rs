@@ -28,6 +28,8 @@ pub struct Usage {
     pub memory_mib: f64,
     /// The size of the data directory, the host directory and the temporary files, in MiB.
     pub disk_mib: f64,
+    /// The part of `disk_mib` that the member's file store takes.
+    pub stored_files_mib: f64,
     /// The command lines of the plugins and provisioners that have a job's credentials.
     pub job_programs: Vec<String>,
     /// The temporary files and directories.
@@ -47,6 +49,7 @@ impl Usage {
         Self {
             memory_mib: Self::memory_mib(host),
             disk_mib: disk_mib(host.disk()),
+            stored_files_mib: disk_mib(&host.disk().join("data/files")),
             job_programs: job_programs.collect(),
             temporary: temporary.concat(),
         }

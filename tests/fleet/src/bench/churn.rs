@@ -23,6 +23,8 @@ const GROWTH_MARGIN_MIB: f64 = 64.0;
 
 /// How long a host may keep a plugin that has no job's credentials. Anneal keeps it for 5 minutes.
 const IDLE_PLUGIN_LIMIT: Duration = Duration::from_mins(6);
+/// How long a member may keep a stored file that nothing needs. Anneal keeps it for 75 minutes.
+const STORED_FILE_LIMIT: Duration = Duration::from_mins(80);
 
 pub(super) fn measure(fleet: &Fleet, flags: &Flags) -> Vec<Figure> {
     thread::sleep(flags.rest());
@@ -68,7 +70,7 @@ pub(super) fn measure(fleet: &Fleet, flags: &Flags) -> Vec<Figure> {
         lasting_programs(fleet),
     ));
     figures.extend(growth("memory", [&before, &after], |it| it.memory_mib));
-    figures.extend(growth("disk", [&before, &after], |it| it.disk_mib));
+    figures.extend(disk_growth([&before, &after], flags.rest()));
     figures
 }
 
@@ -77,6 +79,23 @@ fn lasting_programs(fleet: &Fleet) -> usize {
     let count = || fleet.measure(Usage::programs).into_iter().sum();
     let _ = poll(IDLE_PLUGIN_LIMIT, || count() == 0);
     count()
+}
+
+/// The stored files have a target only if the `rest` is long enough for their collection.
+fn disk_growth(usages: [&[Usage]; 2], rest: Duration) -> Vec<Figure> {
+    if rest >= STORED_FILE_LIMIT {
+        return growth("disk", usages, |it| it.disk_mib).into();
+    }
+    let others = |it: &Usage| it.disk_mib - it.stored_files_mib;
+    let mut figures = Vec::from(growth("disk without stored files", usages, others));
+    for (time, hosts) in ["before", "afterwards, uncollected"]
+        .into_iter()
+        .zip(usages)
+    {
+        let mib = largest(hosts.iter().map(|it| it.stored_files_mib));
+        figures.push(Figure::new(format!("stored files {time}"), mib, Unit::Mib));
+    }
+    figures
 }
 
 /// Compares the largest host before and after the jobs.
