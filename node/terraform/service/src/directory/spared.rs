@@ -15,6 +15,8 @@ use super::tree::{Entry, Tree};
 /// How many bytes may stay because of relative paths. Most such paths are only used while a command
 /// runs, and every stack of a repository may name the same large directory.
 const MAX_RELATIVE_BYTES: u64 = 1 << 20;
+/// How many of a definition's paths are tried as its `working_dir`, each with all of its words.
+const MAX_DIRECTORIES: usize = 16;
 
 /// The paths that a stack names, from the top of its working directory.
 #[derive(Debug, Default)]
@@ -22,8 +24,8 @@ pub(super) struct NamedPaths {
     /// The root module's directory, which a command can hand out as `$PWD`, and the beginnings of
     /// the paths that are named absolutely.
     pub(super) absolute: BTreeSet<String>,
-    /// The paths that start with `..` in a definition, and their directories. A command can make
-    /// such a path absolute, and a script can find the files beside it.
+    /// The relative paths in definitions, and their directories. A command can make such a path
+    /// absolute, and a script can find the files beside it.
     relative: BTreeSet<PathBuf>,
 }
 
@@ -65,13 +67,23 @@ impl NamedPaths {
     }
 
     fn add_relative(&mut self, text: &str, root: &Path) {
-        for word in words(text) {
-            // What precedes the dots usually stands for the root module, like `$PWD/`.
-            let path = word.find("..").and_then(|at| resolve(root, &word[at..]));
-            if let Some(path) = path {
-                self.relative.extend(path.parent().map(Path::to_owned));
-                self.relative.insert(path);
+        // A quoted path may contain spaces.
+        let names = || words(text).chain(text.split(['"', '\'', '\\']));
+        // What precedes the dots usually stands for the root module, like `$PWD/`.
+        let outside = names().filter_map(|name| resolve(root, &name[name.find("..")?..]));
+        let mut paths = BTreeSet::from_iter(outside);
+        if text.contains("working_dir") {
+            // A command runs in one of these directories, where its paths need no dots.
+            for directory in Vec::from_iter(paths.iter().take(MAX_DIRECTORIES).cloned()) {
+                for name in names() {
+                    let name = name.rsplit_once("PWD/").map_or(name, |(_, rest)| rest);
+                    paths.extend(resolve(&directory, name));
+                }
             }
+        }
+        for path in paths {
+            self.relative.extend(path.parent().map(Path::to_owned));
+            self.relative.insert(path);
         }
     }
 
@@ -210,6 +222,19 @@ mod tests {
         let body = "ln -s $PWD/../code/unit.conf /etc; ../scripts/install.sh; make -C ../code";
         let expected = ["code/unit.conf", "scripts/data", "scripts/install.sh"];
         assert_eq!(spared(body, &entries), expected);
+    }
+
+    #[test]
+    fn relative_paths_may_be_quoted_or_start_in_a_working_directory() {
+        let entries = [
+            ("conf/site", file(1)),
+            ("large", file(2000)),
+            ("my conf/site", file(1)),
+        ];
+        let quoted = r#"{"command":"ln -s \"$PWD/../my conf/site\" /etc"}"#;
+        assert_eq!(spared(quoted, &entries), ["my conf/site"]);
+        let elsewhere = r#"{"command":"ln -s $PWD/conf/site /etc","working_dir":".."}"#;
+        assert_eq!(spared(elsewhere, &entries), ["conf/site"]);
     }
 
     #[test]
