@@ -25,7 +25,7 @@ pub(crate) struct PlanFacts<'a> {
     /// Whether the plan has read a remote state that belongs to no stack.
     pub(crate) reads_untracked_state: bool,
     /// Whether the apply removes an object on which other objects depend.
-    pub(crate) has_outdated_reads: bool,
+    pub(crate) has_outdated_dependents: bool,
     /// Whether the plan imports a state file, and may differ from its objects.
     pub(crate) accepts_differences: bool,
     /// Whether every run starts without the files that earlier applies have written.
@@ -46,7 +46,7 @@ impl PlanFacts<'_> {
             "the last apply imported a state and accepted changes"
         } else if changes.any(|change| change.action == Action::Read) {
             "the last apply read a data source that its plan could not read"
-        } else if self.has_outdated_reads {
+        } else if self.has_outdated_dependents {
             "the last apply removed an object on which other objects depend"
         } else if self.changes_data_source() {
             "the last apply changed an object that a data source reads"

@@ -1,4 +1,4 @@
-//! Remembers the objects that depend on a replaced or deleted object, so that plans read them again.
+//! Remembers the objects that an apply may change as a side effect, so that plans read them again.
 //!
 //! Dropping a database also drops its schemas, which the last drift check saw intact. A drift check
 //! cannot clear this record, because the log does not say when the deletion ended. The
@@ -73,9 +73,7 @@ impl OutdatedReads {
             }
         }
         for (block, scope) in visited {
-            let has_objects = block.resource.mode == ResourceMode::Managed
-                && &*block.resource.type_name != BUILTIN_TYPE;
-            if has_objects {
+            if has_objects(block) {
                 let scopes = self.blocks.entry(block.to_string()).or_default();
                 scopes.insert(scope.to_string());
             }
@@ -86,6 +84,41 @@ impl OutdatedReads {
             }
         }
     }
+
+    /// Adds the objects that may overlap with an object that `plan` changes. Revoking one of two
+    /// overlapping grants also revokes a part of the other, and no reference connects the two.
+    pub(crate) fn add_siblings(&mut self, plan: &PlannedChanges) {
+        let types = disturbed_types(plan);
+        for block in plan.dependencies.keys() {
+            if has_objects(block) && types.contains(&*block.resource.type_name) {
+                let everywhere = BTreeSet::from([ModuleInstance::root().to_string()]);
+                self.blocks.insert(block.to_string(), everywhere);
+            }
+        }
+    }
+}
+
+/// Returns the resource types with an object that `plan` removes, or updates beside another change
+/// of that type.
+fn disturbed_types(plan: &PlannedChanges) -> BTreeSet<&str> {
+    let deposed = plan.deposed.iter().map(|object| &object.address);
+    let mut types = BTreeSet::from_iter(deposed.map(|address| &*address.resource.type_name));
+    let mut writes = BTreeMap::<_, Vec<Action>>::new();
+    for change in &plan.resources {
+        let type_name = &*change.address.resource.type_name;
+        if change.action == Action::Delete || change.action.is_replace() {
+            types.insert(type_name);
+        } else if matches!(change.action, Action::Create | Action::Update) {
+            writes.entry(type_name).or_default().push(change.action);
+        }
+    }
+    writes.retain(|_, actions| actions.len() > 1 && actions.contains(&Action::Update));
+    types.extend(writes.into_keys());
+    types
+}
+
+fn has_objects(block: &ConfigResource) -> bool {
+    block.resource.mode == ResourceMode::Managed && &*block.resource.type_name != BUILTIN_TYPE
 }
 
 /// Returns the block and the module instance of each object that `plan` deletes, replaces or has

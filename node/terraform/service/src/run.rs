@@ -328,7 +328,7 @@ impl Run<'_> {
             file_secrets.store(values, retains || self.configuration.destroy);
             sources.store(values, retains)
         });
-        let outdated_reads = self.outdated_reads_after(&session, &plan);
+        let (outdated_reads, has_outdated_dependents) = self.outdated_reads_after(&session, &plan);
         let compiled = changes
             .as_mut()
             .and_then(|changes| changes.compiled.as_mut());
@@ -361,7 +361,7 @@ impl Run<'_> {
             reads_files: !record.run.files.is_empty(),
             names_file_outside_digest: self.names_file_outside_digest(&session, &plan),
             reads_untracked_state: sources.reads_untracked.get(),
-            has_outdated_reads: !outdated_reads.is_empty(),
+            has_outdated_dependents,
             accepts_differences: self.configuration.accept_changes
                 && self.request.terraform_state.is_some(),
             cleans_workdir: self.configuration.clean_workdir,

@@ -16,6 +16,9 @@ use crate::files::{Answers, TrackingHost};
 use crate::outdated_reads::OutdatedReads;
 use crate::record::Record;
 
+/// The number of instances from which a stack counts as large, unless the request says otherwise.
+const LARGE_STACK: usize = 500;
+
 /// The files and directories that a preview has read.
 pub(crate) struct PreviewInputs {
     /// Identifies the preview's plugin processes.
@@ -84,11 +87,12 @@ impl Run<'_> {
     }
 
     /// Returns the objects that plans must read once `plan` is applied, despite any drift check.
+    /// The flag says whether the apply may remove some of them along with a dependency.
     pub(super) fn outdated_reads_after(
         &self,
         session: &Session<'_>,
         plan: &PlannedChanges,
-    ) -> OutdatedReads {
+    ) -> (OutdatedReads, bool) {
         let settings = self.configuration;
         // Until the stack has converged, an earlier plan's deletion may follow this plan's reads.
         let has_read_them = session.stored.stack.is_converged
@@ -101,10 +105,19 @@ impl Run<'_> {
             session.outdated_reads.clone()
         };
         // A destroy deletes the dependents too, and local state has no drift checks.
-        if !settings.destroy && settings.local_directory.is_empty() {
+        let is_needed = !settings.destroy && settings.local_directory.is_empty();
+        if is_needed {
             outdated.add_dependents(plan);
         }
-        outdated
+        let has_dependents = !outdated.is_empty();
+        // In a large stack, reading a whole type would make a small change cost as much as a full
+        // plan. There, the next drift check finds a damaged sibling.
+        let size = plan.resources.len() + plan.omitted.instances;
+        let large = (self.request.incremental).map_or(LARGE_STACK, |it| it.minimum);
+        if is_needed && size < large {
+            outdated.add_siblings(plan);
+        }
+        (outdated, has_dependents)
     }
 
     /// Returns whether `plan`, which refreshes, is as good as a drift check without findings. With

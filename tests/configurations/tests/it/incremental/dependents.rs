@@ -1,8 +1,9 @@
-//! Tests that plans read the dependents of a replaced or deleted object again.
+//! Tests that plans read the objects that an apply may have changed as a side effect.
 
 use anneal_test_configurations::{Project, ROOT};
 
 use super::{create, headings, last_omitted, served};
+use crate::lifecycle::thing;
 
 const MAIN: &str = r#"
 module "database" {
@@ -50,7 +51,7 @@ fn indirect_dependent_that_went_with_a_replaced_object_is_created_again() {
         project.cloud.remove("grant-a");
         assert_eq!(headings(&project, &[]), [GRANT_IS_CREATED]);
         if mode == "on" {
-            assert_eq!(reads(&project), 2, "the other module instance is not read");
+            assert_eq!(reads(&project), 6, "a small stack reads the whole type");
         } else {
             assert_eq!(last_omitted(&project), 3);
         }
@@ -85,4 +86,37 @@ fn dependent_that_went_with_a_repaired_object_is_created_again() {
     project.ok(&["stack", "check", ROOT, "--wait"]);
     project.cloud.remove("grant-a");
     assert_eq!(headings(&project, &[]), [GRANT_IS_CREATED]);
+}
+
+#[test]
+fn sibling_that_an_apply_has_damaged_is_repaired_by_the_next_apply() {
+    let project = served("on").with_provider();
+    let declare = |things: &[(&str, u8)]| {
+        let blocks = things.iter();
+        let blocks = blocks.map(|(name, value)| thing(name, &format!("value = {value}")));
+        project.write("main.tf", &String::from_iter(blocks));
+        project.apply();
+    };
+    declare(&[("old", 1), ("new", 1), ("other", 1)]);
+    declare(&[("old", 2), ("new", 1), ("other", 1)]);
+    assert_eq!(reads(&project), 0, "a single update is trusted");
+
+    let after_updates = [("old", 3), ("new", 1), ("other", 2)];
+    let after_a_deletion = [("new", 1), ("other", 2)];
+    for things in [&after_updates[..], &after_a_deletion] {
+        declare(things);
+        project.cloud.set_field("new", "value", 0.into());
+        project.apply();
+        assert_eq!(project.cloud.object("new")["value"], 1);
+    }
+}
+
+#[test]
+fn destroy_reads_the_objects_despite_a_recent_drift_check() {
+    let project = created("on");
+    project.cloud.remove("database-a");
+    let plan = project.ok(&["plan", "-destroy"]).out;
+    assert!(plan.contains("5 to destroy"), "{plan}");
+    let plan = project.ok(&["plan", "-destroy", "-refresh=false"]).out;
+    assert!(plan.contains("6 to destroy"), "{plan}");
 }
