@@ -364,6 +364,14 @@ impl ConfigurationSources<'_> {
         let source = SourceChange::of(replica, header, &plan);
         let warning = (base.as_ref()).and_then(|it| source.warning(replica, job.received, it));
         plan.summary.warnings.extend(warning);
+        // `--all` reaches stacks that its user has not named, and that somebody else may have paused.
+        if header.seals_outputs && base.as_ref().is_some_and(|it| it.paused) {
+            plan.summary.warnings.push(v1::Problem {
+                severity: "warning".to_owned(),
+                message: "the stack is paused, and applying a change resumes it".to_owned(),
+                ..Default::default()
+            });
+        }
         let mut difference = self.difference(&mut plan, stored, options)?;
         let is_unpublished = (base.as_ref())
             .is_some_and(|base| replica.read(|state| run::is_unpublished(state, base.id)));

@@ -250,3 +250,16 @@ fn imported_reader_is_linked_to_its_imported_source() {
     report.assert("app applied, net applied");
     assert_eq!(repository.output("app", "copy"), "new");
 }
+
+#[test]
+fn report_warns_that_the_apply_resumes_a_paused_stack() {
+    let repository = Repository::new(&[("db", NET)]);
+    repository.run(APPLY, 0);
+    repository.run("stack pause db", 0);
+    repository.write("db", &format!("{NET}\noutput \"new\" {{ value = 1 }}\n"));
+    let warning = "the stack is paused, and applying a change resumes it";
+    for (command, warns) in [(PLAN, true), (APPLY, true), (PLAN, false)] {
+        let (report, progress) = repository.run(command, 0);
+        assert_eq!((report + &progress).contains(warning), warns, "{command}");
+    }
+}
