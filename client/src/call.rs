@@ -47,6 +47,10 @@ const BUSY_DELAY: Duration = Duration::from_secs(4);
 /// endpoints.
 const MAX_REDIRECTS_PER_ROUND: u32 = 3;
 
+/// Maximum number of slow attempts of a call that end with a change of leader, and do not count
+/// towards its deadline. A rolling restart changes the leader once for each voter.
+const MAX_SLOW_REDIRECTS: u32 = 8;
+
 /// A response with its type erased, so that the retry loop is compiled once instead of once per RPC.
 type AnyResponse = Box<dyn Any + Send>;
 type SendRequest<'a> = dyn Fn(Connection) -> BoxFuture<'a, Result<AnyResponse, Status>> + Sync + 'a;
@@ -149,6 +153,7 @@ impl Caller {
         let mut deadline = first_started + self.call_deadline;
         let mut attempts = Attempts::default();
         let mut maybe_applied = false;
+        let mut slow_redirects = MAX_SLOW_REDIRECTS;
         let mut round = 0;
         loop {
             let mut redirects = MAX_REDIRECTS_PER_ROUND;
@@ -185,6 +190,7 @@ impl Caller {
                         leader,
                         is_timeout,
                         is_busy,
+                        is_deposed,
                     }) => {
                         tracing::debug!(endpoint = %address, why = %reason, "endpoint failed, trying the next one");
                         maybe_applied |= attempt_maybe_applied;
@@ -204,7 +210,13 @@ impl Caller {
                             sleep(BUSY_DELAY.mul_f64(rand::random_range(0.5..=1.0))).await;
                             deadline += started.elapsed();
                         }
-                        if attempt_maybe_applied
+                        // A member that loses its leadership during a long plan has committed
+                        // nothing, and the new leader needs time for the request too.
+                        let is_slow_redirect = is_deposed
+                            && slow_redirects > 0
+                            && started.elapsed() >= self.call_deadline / 4;
+                        slow_redirects -= u32::from(is_slow_redirect);
+                        if (attempt_maybe_applied || is_slow_redirect)
                             && !matches!(response_timeout, ResponseTimeout::Bounded)
                         {
                             deadline += started.elapsed();
@@ -355,6 +367,7 @@ fn timed_out(time_limit: Duration, maybe_applied: bool) -> AttemptError {
         leader: None,
         is_timeout: true,
         is_busy: false,
+        is_deposed: false,
     }
 }
 
@@ -365,6 +378,7 @@ fn invalid_endpoint(reason: String) -> AttemptError {
         leader: None,
         is_timeout: false,
         is_busy: false,
+        is_deposed: false,
     }
 }
 

@@ -174,6 +174,8 @@ pub(crate) enum AttemptError {
         is_timeout: bool,
         /// Whether the member works, but has no room for the request until others have finished.
         is_busy: bool,
+        /// Whether the member has refused the request because it is not the leader.
+        is_deposed: bool,
     },
 }
 
@@ -230,6 +232,7 @@ fn retryable(status: &Status, detail: &v1::ErrorDetail) -> AttemptError {
         leader: Some(detail.leader_address.clone()).filter(|address| !address.is_empty()),
         is_timeout: false,
         is_busy: detail.reason == "busy",
+        is_deposed: detail.reason == "not_leader",
     }
 }
 
@@ -291,6 +294,7 @@ mod tests {
             leader: Some("b:2".into()),
             is_timeout: false,
             is_busy: false,
+            is_deposed: false,
         };
         assert_eq!(
             classify_status(&status(Code::Unavailable, detail)),

@@ -116,6 +116,23 @@ async fn submission_lost_after_the_deadline_is_retried() {
 }
 
 #[tokio::test]
+async fn slow_submission_follows_a_change_of_leader_after_the_deadline() {
+    let deadline = Duration::from_secs(2);
+    let leader = FakeMember::start(Script::default()).await;
+    let deposed = FakeMember::start(Script {
+        submit: [unavailable("not_leader", &leader.address, false)].into(),
+        submit_refusal_delay: deadline + Duration::from_millis(100),
+        ..Default::default()
+    })
+    .await;
+    let builder = Client::builder(&deposed.address).unwrap();
+    let client = builder.call_deadline(deadline).build().unwrap();
+    let submission = Submission::up(web(), "web.yaml", "resources: {}");
+    assert_eq!(client.submit(&submission).await.unwrap().revision, 1);
+    assert_eq!(leader.script.lock().unwrap().seen_texts.len(), 1);
+}
+
+#[tokio::test]
 async fn unavailable_is_distinguished_from_unknown_outcome() {
     let id = RequestId::fresh();
     let client_with_deadline = |address: &str, deadline| {

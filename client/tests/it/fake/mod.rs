@@ -51,6 +51,8 @@ pub(crate) struct Script {
     pub(crate) seen_texts: Vec<(String, usize)>,
     /// If set, the next submission fails with `leadership_lost` after this delay.
     pub(crate) fail_submission_after: Option<Duration>,
+    /// How long the member works before it returns an error of `submit`.
+    pub(crate) submit_refusal_delay: Duration,
     /// Whether a submission revokes the caller's token. Health checks then fail on the submission's
     /// connection as if it were closed, and are refused on any other connection.
     pub(crate) revokes_token: bool,
@@ -294,7 +296,10 @@ impl stacks_server::Stacks for FakeService {
                 script.seen_texts.push((part.name, part.data.len()));
             }
         }
-        if let Some(status) = self.0.lock().unwrap().submit.pop_front() {
+        let refusal = self.0.lock().unwrap().submit.pop_front();
+        if let Some(status) = refusal {
+            let delay = self.0.lock().unwrap().submit_refusal_delay;
+            tokio::time::sleep(delay).await;
             return Err(status);
         }
         let delay = self.0.lock().unwrap().fail_submission_after.take();
