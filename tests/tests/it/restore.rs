@@ -349,3 +349,43 @@ fn restore_names_the_key_that_a_backup_needs() {
     let both = key_file("both", &["b", "a"]);
     assert_eq!(restore(&["--encryption-key-file", &both]).code, 0);
 }
+
+#[test]
+fn preview_lists_an_interrupted_update_and_its_dependent() {
+    let mut cluster = Cluster::start(1, &[]);
+    let (anneal, home) = (cluster.anneal(), tempfile::tempdir().expect("a directory"));
+    let directory = home.path().display();
+    let declare = |value: u8| {
+        let write = format!("echo {value} > {directory}/value");
+        let resources = json!({
+            "first": {"type": "Anneal::Command", "properties": {
+                "create": write,
+                "update": format!(
+                    "touch {directory}/started; until [ -e {directory}/open ]; do sleep 0.05; done; {write}"
+                ),
+                "read": format!("sleep 1; test -e {directory}/value"),
+                "environment": {"VALUE": value.to_string()},
+            }},
+            "second": {"type": "Anneal::File", "depends_on": "first", "properties": {
+                "path": home.path().join("page"),
+                "content": value.to_string(),
+            }},
+        });
+        write_template(&cluster, "shop", &resources)
+    };
+    anneal.ok(&["up", "shop", "-f", &declare(1)]);
+    anneal.ok(&["stack", "update", "shop", "-f", &declare(2)]);
+    anneal_test_support::wait_for_path(&home.path().join("started"));
+    anneal.ok(&["cluster", "backup", "backup"]);
+    std::fs::write(home.path().join("open"), "").expect("a file");
+    wait_until_converged(&anneal, "shop");
+
+    restore(&mut cluster, "restored", &[]);
+    let pending = eventually("a preview", TEST_TIMEOUT, || {
+        anneal.json(&["cluster", "resume", "--preview"])
+    });
+    let rows = pending.as_array().expect("a list").iter();
+    let rows = rows.map(|it| json!([it["resource"], it["action"]]));
+    let expected = json!([["first", "update"], ["second", "update"]]);
+    assert_eq!(rows.collect::<Value>(), expected, "{pending}");
+}

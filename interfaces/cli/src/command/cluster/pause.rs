@@ -2,6 +2,7 @@
 //! every stack.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anneal_client::{Client, Read, RequestId, StackName, v1};
 use anneal_operations::follow::note_unfinished_stacks;
@@ -20,6 +21,9 @@ use crate::output::{Out, note, text};
 
 /// Maximum number of stacks that are refreshed concurrently.
 const CONCURRENT_REFRESHES: usize = 8;
+
+/// The pauses between two listings of a stack while the objects of interrupted actions are read.
+const PROBE_PAUSES_MS: [u64; 5] = [250, 500, 1_000, 2_000, 4_000];
 
 const NOT_CHECKED: &str = "the stack was not refreshed";
 
@@ -267,26 +271,19 @@ async fn pending_actions_in_stack(
     let leftovers = checked.left.into_iter();
     let leftovers: BTreeMap<String, String> =
         leftovers.map(|it| (it.resource, it.physical_id)).collect();
-    let mut resources = client.list_resources(&name, Read::default(), true);
-    while let Some(page) = resources.next().await.map_err(failure)? {
-        for resource in page {
-            let is_obsolete = resource.phase == "unwanted" || !resource.deposed.is_empty();
-            let loses_data = (is_obsolete && resource.stateful && resource.held_action.is_empty())
-                || checked.losing_data.contains(&resource.name);
-            if resource.change_phase() == "settled" && !loses_data {
-                continue;
-            }
-            let drift = drifts.remove(&resource.name);
-            let (action, because) = match leftovers.get(&resource.name) {
-                Some(id) => ("take_back", format!("left behind by a lost cluster: {id}")),
-                None => next_action(&resource, drift.as_ref()),
-            };
-            let (action, because) = match read_failures.remove(&resource.name) {
-                Some(reason) if action != "delete" => ("look", reason),
-                _ => (action, because),
-            };
-            add(resource.name, action, because, loses_data);
-        }
+    for (resource, loses_data) in
+        unsettled_after_probes(client, &name, &checked.losing_data).await?
+    {
+        let drift = drifts.remove(&resource.name);
+        let (action, because) = match leftovers.get(&resource.name) {
+            Some(id) => ("take_back", format!("left behind by a lost cluster: {id}")),
+            None => next_action(&resource, drift.as_ref()),
+        };
+        let (action, because) = match read_failures.remove(&resource.name) {
+            Some(reason) if action != "delete" => ("look", reason),
+            _ => (action, because),
+        };
+        add(resource.name, action, because, loses_data);
     }
     // No action is planned for the remaining resources, but the operator must see a failed check,
     // and drift that is only reported. After a restore, such drift can reveal a lost change.
@@ -294,6 +291,49 @@ async fn pending_actions_in_stack(
         add(resource, "none", reason, false);
     }
     Ok(due)
+}
+
+/// Like [`unsettled`], but waits for the reads that decide how interrupted actions continue.
+async fn unsettled_after_probes(
+    client: &Client,
+    name: &StackName,
+    losing_data: &[String],
+) -> Outcome<Vec<(v1::Resource, bool)>> {
+    for pause_ms in PROBE_PAUSES_MS {
+        let resources = unsettled(client, name, losing_data).await?;
+        if !resources.iter().any(|(resource, _)| awaits_probe(resource)) {
+            return Ok(resources);
+        }
+        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+    }
+    unsettled(client, name, losing_data).await
+}
+
+fn awaits_probe(resource: &v1::Resource) -> bool {
+    resource.observed == "unknown"
+        && resource.phase != "on_hold"
+        && (resource.engine == 0 || resource.action == "observe")
+}
+
+/// Returns the resources with pending work, and for each whether a stateful object awaits deletion.
+async fn unsettled(
+    client: &Client,
+    name: &StackName,
+    losing_data: &[String],
+) -> Outcome<Vec<(v1::Resource, bool)>> {
+    let mut unsettled = Vec::new();
+    let mut resources = client.list_resources(name, Read::default(), true);
+    while let Some(page) = resources.next().await.map_err(failure)? {
+        for resource in page {
+            let is_obsolete = resource.phase == "unwanted" || !resource.deposed.is_empty();
+            let loses_data = (is_obsolete && resource.stateful && resource.held_action.is_empty())
+                || losing_data.contains(&resource.name);
+            if resource.change_phase() != "settled" || loses_data {
+                unsettled.push((resource, loses_data));
+            }
+        }
+    }
+    Ok(unsettled)
 }
 
 /// Returns the name of a drifted resource and a description of the drift.
@@ -324,7 +364,8 @@ fn next_action(resource: &v1::Resource, found: Option<&String>) -> (&'static str
         _ if resource.observed == "absent" || resource.physical_id.is_empty() => {
             ("create", found("missing, or not created or imported yet"))
         }
-        "waiting" => ("none", resource.reason.clone()),
+        // Only the results of its dependencies tell whether the object must change.
+        "waiting" => ("update", format!("if needed; {}", resource.reason)),
         _ => ("update", found("differs from the template")),
     }
 }
