@@ -196,3 +196,57 @@ async fn resume_does_not_continue_a_cancelled_update() {
     let template = get(&world, &format!("{stack}/template")).await;
     assert_eq!(template["resources"]["group"]["properties"]["count"], 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeating_a_cancelled_update_completes_it() {
+    let world = TestServer::new().await;
+    let body = |value: &str| {
+        let slow = json!({ "value": value, "action_wait_secs": { "update": 2 } });
+        let resources = json!({
+            "slow": { "type": "OS::Heat::TestResource", "properties": slow },
+            "next": {
+                "type": "OS::Heat::TestResource",
+                "depends_on": "slow",
+                "properties": { "value": value },
+            },
+        });
+        request(resources, json!({}))
+    };
+    let stack = create_stack(&world, "s", body("one"), "CREATE_COMPLETE").await;
+    update(&world, &stack, body("two")).await;
+    let actions = format!("POST {stack}/actions");
+    call(&world, &actions, json!({ "cancel_without_rollback": null })).await;
+    until_status(&world, &stack, "UPDATE_FAILED").await;
+    update(&world, &stack, body("two")).await;
+    until_status(&world, &stack, "UPDATE_COMPLETE").await;
+    assert_eq!(native(&world, "next").await.phase, "settled");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn error_of_a_retried_create_is_visible_before_the_stack_fails() {
+    let world = TestServer::new().await;
+    let stack = create_stack(&world, "s", group(0, json!({})), "CREATE_COMPLETE").await;
+    // Nothing listens on the port of a dropped listener.
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    drop(listener);
+    let properties = json!({ "url": url, "create": {} });
+    let resources = json!({ "it": { "type": "Anneal::Http", "properties": properties } });
+    update(&world, &stack, request(resources, json!({}))).await;
+    let is_retried = |shown: &Value| {
+        let reason = shown["resource_status_reason"].as_str().unwrap_or_default();
+        shown["resource_status"] == "CREATE_IN_PROGRESS"
+            && reason.starts_with("Retrying")
+            && reason.contains("refused")
+    };
+    eventually_async("the resource and an event show the error", async || {
+        let resource = get(&world, &format!("{stack}/resources/it")).await;
+        let events = get(&world, &format!("{stack}/events")).await;
+        let has_event = events["events"].as_array().unwrap().iter().any(is_retried);
+        let is_visible = has_event && is_retried(&resource["resource"]);
+        is_visible
+            .then_some(())
+            .ok_or(format!("{resource} {events}"))
+    })
+    .await;
+}

@@ -254,7 +254,8 @@ pub enum Feature {
     /// A whole template releases a held cascade even if its permits take several log entries.
     RenewedCascades,
     /// The event of a probe names the interrupted action that it found, and the update that
-    /// completes an interrupted create is reported as that create.
+    /// completes an interrupted create is reported as that create. The event of a failed attempt
+    /// names the action that is retried.
     RecoveredActions,
     /// A stored outcome has the index and the other details of its request's response. Enables
     /// `Difference::warnings`.

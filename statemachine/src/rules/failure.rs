@@ -104,6 +104,8 @@ impl ApplyContext<'_> {
                 attempted_action(self.state, subject),
                 Some(StackActionResult::Failed),
             )));
+        } else if !failed && self.state.has(Feature::RecoveredActions) {
+            self.set_event_action(Some((attempted_action(self.state, subject), None)));
         }
         self.set_retry_state(subject, row);
         if failed && !failed_before {

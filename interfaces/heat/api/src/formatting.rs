@@ -172,6 +172,9 @@ pub(crate) fn resource_state(resource: &v1::Resource) -> HeatState {
         "delete" => return HeatState::new("delete", "failed"),
         _ => {}
     }
+    if is_retrying(resource) && resource.last_action == "init" {
+        return HeatState::new("create", "in_progress");
+    }
     if !resource.last_action.is_empty() {
         return HeatState::new(&resource.last_action, &resource.last_action_status);
     }
@@ -184,6 +187,18 @@ pub(crate) fn resource_state(resource: &v1::Resource) -> HeatState {
         _ if has_object => HeatState::new("create", "complete"),
         _ => HeatState::new("init", "complete"),
     }
+}
+
+/// Returns whether an attempt has failed, and the resource has further attempts.
+pub(crate) fn is_retrying(resource: &v1::Resource) -> bool {
+    resource.attempts > 0
+        && !resource.failure.is_empty()
+        && !matches!(&*resource.phase, "failed" | "on_hold" | "settled")
+}
+
+/// Returns the status reason of a resource whose last attempt has failed with `error`.
+pub(crate) fn retry_reason(error: &str) -> String {
+    format!("Retrying after an error: {error}")
 }
 
 /// Formats a resource's status reason. A failure includes the provider's message and the failed

@@ -12,7 +12,9 @@ use crate::{
         ApiResult, Call, JsonObject, empty_response, encode_segment, parse_bool, wrapped_response,
     },
     failure::ApiError,
-    formatting::{format_time, non_empty_or, resource_reason, resource_state},
+    formatting::{
+        format_time, is_retrying, non_empty_or, resource_reason, resource_state, retry_reason,
+    },
     nested::HeatStack,
     software,
     stack::into_object,
@@ -357,6 +359,7 @@ fn render_resource(call: &Call, stack: &HeatStack, resource: &v1::Resource) -> J
     };
     let reason = match state.has_failed() {
         true => resource_reason(&stack.path, resource),
+        false if is_retrying(resource) => retry_reason(&resource.failure),
         false if state.action == "INIT" => String::new(),
         // A user marked the resource as healthy. Despite its name, `failure` then holds the reason
         // that the user gave.

@@ -2,7 +2,9 @@
 
 use anneal_proto::{SUSPENDED_SIGNAL_ID, codes, v1};
 
-use crate::formatting::{HeatState, coded_stack_reason, failure_reason, stack_reason};
+use crate::formatting::{
+    HeatState, coded_stack_reason, failure_reason, retry_reason, stack_reason,
+};
 
 /// An event as reported to Heat clients.
 #[derive(Clone)]
@@ -92,7 +94,7 @@ pub(super) fn translate_event(event: v1::Event) -> Vec<HeatEvent> {
     let Some(state) = event_state(&event) else {
         return Vec::new();
     };
-    if state.is_in_progress() && event.begun_index > 0 {
+    if state.is_in_progress() && event.begun_index > 0 && event.kind != "retrying" {
         return vec![start_event(&state, event)];
     }
     let rank = if state.is_in_progress() {
@@ -151,6 +153,7 @@ fn status_reason(event: &v1::Event, state: &HeatState) -> String {
         }
         codes::HOOK_CLEARED => format!("Hook {} is cleared", argument("hook")),
         _ if is_rejected_signal(event) => "Cannot signal resource during SUSPEND".to_owned(),
+        _ if event.kind == "retrying" => retry_reason(&event.text),
         _ if state.has_failed() => {
             let own = event.resource.rsplit('/').next().unwrap_or_default();
             failure_reason(own, &event.message())
@@ -204,7 +207,7 @@ fn event_state(event: &v1::Event) -> Option<HeatState> {
         "instance_deleted" => HeatState::new("delete", "complete"),
         "failed" if !event.action.is_empty() => HeatState::new(&event.action, "failed"),
         "failed" | "on_hold" => HeatState::new(default_action, "failed"),
-        "begun" | "awaits_signal" if !event.action.is_empty() => {
+        "begun" | "awaits_signal" | "retrying" if !event.action.is_empty() => {
             HeatState::new(&event.action, "in_progress")
         }
         "approval_required" => match &*event.code {

@@ -61,6 +61,26 @@ pub(crate) async fn run_action(call: Call) -> ApiResult {
     empty_response(StatusCode::OK)
 }
 
+/// Responds to a committed update. Only a new revision ends the pause that a cancellation has
+/// begun, so an update that repeats the cancelled template resumes the stack.
+pub(super) async fn accept_update(
+    call: &Call,
+    stack: &HeatStack,
+    reply: &v1::SubmitReply,
+) -> ApiResult {
+    if stack.status == "paused" && !reply.changed {
+        let request = v1::StackVerbRequest {
+            request_id: RequestId::fresh().as_str().to_owned(),
+            namespace: stack.namespace.clone(),
+            name: stack.root_name.clone(),
+            ..Default::default()
+        };
+        let resumed = call.member.stacks().resume(request).await;
+        resumed.map_err(ApiError::for_stack(&stack.name))?;
+    }
+    empty_response(StatusCode::ACCEPTED)
+}
+
 /// In Heat, resuming only undoes a suspension. Here it would also continue a cancelled change.
 fn ensure_resumable(stack: &HeatStack) -> Result<(), ApiError> {
     if stack.status != "paused" || matches!(&*stack.state.action, "CREATE" | "SUSPEND" | "RESUME") {

@@ -69,8 +69,8 @@ async fn update(call: Call, mode: SubmitMode) -> ApiResult {
     if updated.is_err() {
         failed_check::unmark(&call, &stack, marked).await;
     }
-    updated.map_err(ApiError::for_stack(&stack.name))?;
-    empty_response(StatusCode::ACCEPTED)
+    let updated = updated.map_err(ApiError::for_stack(&stack.name))?;
+    super::action::accept_update(&call, &stack, updated.get_ref()).await
 }
 
 /// Rejects updates to a stack that is being deleted or is suspended.

@@ -20,7 +20,7 @@ use super::{
     },
 };
 use crate::{
-    call::{ApiResult, Call, JsonObject, empty_response},
+    call::{ApiResult, Call, JsonObject},
     failure::ApiError,
     nested::HeatStack,
 };
@@ -75,8 +75,8 @@ pub(super) async fn update(call: &Call, stack: HeatStack, mode: SubmitMode) -> A
         json: change.to_string(),
     });
     let updated = call.member.stacks().submit(submission.chunks()).await;
-    updated.map_err(ApiError::for_stack(&stack.name))?;
-    empty_response(StatusCode::ACCEPTED)
+    let updated = updated.map_err(ApiError::for_stack(&stack.name))?;
+    super::action::accept_update(call, &stack, updated.get_ref()).await
 }
 
 fn has_value(body: &JsonObject, key: &str) -> bool {
