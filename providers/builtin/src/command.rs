@@ -31,7 +31,7 @@ use anneal_provider_core::log_file::{Logs, LogsRequest};
 use anneal_provider_core::name::physical_name;
 use anneal_provider_core::path::PropertyPath;
 use anneal_provider_core::provider::{DeleteEditor, Provider};
-use anneal_provider_core::read_values::{from_private, given};
+use anneal_provider_core::read_values::{from_private, given, to_private};
 use anneal_provider_core::request::{
     ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest,
     ObjectState, Observed, PlanRequest, PlanResponse, Prior, ReadRequest, Values,
@@ -289,6 +289,17 @@ impl Provider for CommandProvider {
 
     fn delete_editor(&self) -> Option<&dyn DeleteEditor> {
         Some(self)
+    }
+
+    fn with_edited_read(&self, private: &[u8], declared: &Values) -> Option<bytes::Bytes> {
+        let mut applied: CommandSpec = from_private(private)?;
+        let declared = CommandSpec::parse(declared).ok()?;
+        let is_same_object = applied.create == declared.create
+            && applied.environment == declared.environment
+            && applied.working_directory == declared.working_directory;
+        let is_edited = declared.effective_read().is_some() && applied.read != declared.read;
+        applied.read = declared.read;
+        (is_same_object && is_edited).then(|| to_private(&applied))
     }
 
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {

@@ -510,6 +510,19 @@ impl Provider for HttpProvider {
         Some(self)
     }
 
+    fn with_edited_read(&self, private: &[u8], declared: &Values) -> Option<bytes::Bytes> {
+        let mut applied = HttpSpec::from_stored(private)?;
+        let declared = HttpSpec::parse(declared).ok()?;
+        let read = declared.read?;
+        // A path without `{id}` contains the object's name, which an edit of the body may change.
+        let is_same_object = applied.url == declared.url
+            && applied.create == declared.create
+            && (read.needs_id() || applied.body == declared.body);
+        let is_edited = applied.read.as_ref() != Some(&read);
+        applied.read = Some(read);
+        (is_same_object && is_edited).then(|| to_private(&applied))
+    }
+
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
         HttpSpec::from_prior(request.instance).map_or(IdScope::Type, |spec| spec.id_scope())
     }

@@ -397,6 +397,12 @@ pub trait Provider: Send + Sync {
         None
     }
 
+    /// Returns an object's private data with the way of reading it that `declared` gives. Returns
+    /// `None` if that way is unchanged, or if the declaration may name another object.
+    fn with_edited_read(&self, _private: &[u8], _declared: &Values) -> Option<bytes::Bytes> {
+        None
+    }
+
     /// Transfers attachments that only one object can hold at a time, such as a server's ports,
     /// between an object and its replacement. The engine calls this during a create, delete or
     /// probe of either object.

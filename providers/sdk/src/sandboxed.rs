@@ -122,6 +122,10 @@ impl Provider for SandboxedProvider {
         self.inner.delete_editor()
     }
 
+    fn with_edited_read(&self, private: &[u8], declared: &Values) -> Option<bytes::Bytes> {
+        self.inner.with_edited_read(private, declared)
+    }
+
     fn is_same_place(&self, previous: &Value, now: &Value) -> bool {
         self.inner.is_same_place(previous, now)
     }

@@ -143,3 +143,34 @@ fn object_that_was_resolved_as_present_is_updated_after_its_reference_is_removed
     let events = anneal.ok(&["stack", "events", "shop"]).out;
     assert!(!events.contains("replacing"), "{events}");
 }
+
+#[test]
+fn object_that_an_operator_declares_tainted_is_replaced() {
+    let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    service.fail_next_create(StatusCode::GATEWAY_TIMEOUT);
+    let resources = json!({"db": service.resource("items", "db", json!({}))});
+    submit(&cluster, &resources);
+    wait_for_event(&cluster, "neither `find` nor");
+    service.complete_failed_create("items", 7);
+    let (anneal, file) = (
+        cluster.anneal(),
+        write_template(&cluster, "shop", &resources),
+    );
+    anneal.ok(&["stack", "resolve", "shop", "--tainted", "db=7"]);
+    anneal.ok(&["apply", &file, "--stack", "shop", "--yes"]);
+    assert_eq!(service.get("/items/7"), Value::Null);
+    assert_eq!(service.names(), ["db"]);
+}
+
+#[test]
+fn corrected_read_request_makes_no_duplicate() {
+    let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    for path in ["/typo/{id}", "/{id}"] {
+        let db = service.resource("items", "db", json!({"read": {"path": path}}));
+        let file = write_template(&cluster, "shop", &json!({"db": db}));
+        cluster
+            .anneal()
+            .ok(&["apply", &file, "--stack", "shop", "--yes"]);
+        assert_eq!(service.names(), ["db"]);
+    }
+}

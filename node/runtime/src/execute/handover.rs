@@ -60,7 +60,7 @@ pub(super) async fn call(
         request,
     };
     let mut response = match handover.prepare(operation).await {
-        Ok(()) => match missing::check(ctx, request).await {
+        Ok(()) => match missing::check(shared, ctx, request).await {
             Some(response) => response,
             None => call::call(&*request.provider, ctx, operation).await,
         },

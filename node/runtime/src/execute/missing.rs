@@ -1,37 +1,122 @@
-//! Reads an object that was reported missing before it is updated.
+//! Reads an object that was reported missing before it is updated or created again.
 //!
 //! A successful update does not prove that the object exists: if no property has changed, many
-//! providers make no request at all.
+//! providers make no request at all. And a typo in a user's `read` makes an existing object look
+//! missing. A plan cannot try the corrected `read`, because its author may not run commands.
 
-use anneal_provider_core::{Applied, CallContext, Failure, FailureEffect, Observed, ReadRequest};
+use anneal_provider_core::{
+    Applied, CallContext, Failure, FailureEffect, Observed, Prior, ReadRequest,
+};
+use anneal_statemachine::StateMachine;
+use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::Action;
+use anneal_store::cluster_id::id_at_creation;
 
 use super::call::{ProviderResponse, query};
+use super::executor::Executor;
+use super::prior_state::PriorState;
 use super::request::ProviderRequest;
 
-/// Returns the response that ends the update, or `None` if the provider call should proceed.
+/// Returns the response that ends the action, or `None` if the provider call should proceed.
 pub(super) async fn check(
+    shared: &Executor,
     ctx: &CallContext,
     request: &ProviderRequest,
 ) -> Option<ProviderResponse> {
-    let assignment = &request.snapshot.assignment;
-    if !request.snapshot.is_missing || assignment.action != Action::Update {
-        return None;
+    let outcome = match request.snapshot.assignment.action {
+        Action::Update if request.snapshot.is_missing => before_update(ctx, request).await,
+        Action::Create => before_create(shared, ctx, request).await,
+        _ => return None,
+    };
+    let outcome = outcome.map_err(|failure| Failure {
+        verdict: FailureEffect::NothingDone,
+        ..failure
+    });
+    outcome.transpose().map(ProviderResponse::Applied)
+}
+
+async fn before_update(
+    ctx: &CallContext,
+    request: &ProviderRequest,
+) -> Result<Option<Applied>, Failure> {
+    let prior = request.prior();
+    let edited = request.with_edited_read(prior.private);
+    let private = edited.as_deref().unwrap_or(prior.private);
+    match look(ctx, request, Prior { private, ..prior }).await {
+        Ok(Observed::Present(_)) => Ok(None),
+        Ok(Observed::Absent { .. }) => Ok(Some(Applied::Gone)),
+        // The type cannot be read, so only an update can have reported the object missing.
+        Err(failure) if failure.verdict == FailureEffect::CannotTell => Ok(None),
+        Err(failure) => Err(failure),
     }
+}
+
+/// Reports a conflict if a corrected `read` finds the object that the create should replace. The
+/// state machine then puts that object back into use.
+async fn before_create(
+    shared: &Executor,
+    ctx: &CallContext,
+    request: &ProviderRequest,
+) -> Result<Option<Applied>, Failure> {
+    // Only users' own ways of reading have typos, and other creates need not lock the state.
+    if request.provider.delete_editor().is_none() {
+        return Ok(None);
+    }
+    let instance = request.snapshot.assignment.instance;
+    let Some(missing) = (shared.replica).read(|state| missing_predecessor(state, instance)) else {
+        return Ok(None);
+    };
+    let stored = PriorState::load(&shared.replica.rows().newest(), missing.id)?;
+    let Some(private) = &request.with_edited_read(&stored.private) else {
+        return Ok(None);
+    };
+    let cluster = id_at_creation(&shared.env.cluster_id, missing.origin);
+    let ctx = CallContext {
+        instance_id: format!("{cluster}-{}", missing.origin),
+        ..ctx.clone()
+    };
+    let prior = Prior {
+        properties: stored.properties.as_ref(),
+        attributes: Some(&stored.attributes),
+        physical_id: Some(&missing.physical_id),
+        private,
+    };
+    Ok(match look(&ctx, request, prior).await? {
+        Observed::Absent { .. } => None,
+        Observed::Present(_) => Some(Applied::Conflict {
+            physical_id: missing.physical_id.to_string(),
+            message: "the edited `read` finds the object that seemed to be missing".to_owned(),
+        }),
+    })
+}
+
+async fn look(
+    ctx: &CallContext,
+    request: &ProviderRequest,
+    prior: Prior<'_>,
+) -> Result<Observed, Failure> {
     let read = ReadRequest {
-        type_name: &assignment.type_name,
-        prior: request.prior(),
+        type_name: &request.snapshot.assignment.type_name,
+        prior,
         aim: None,
     };
-    let outcome = match query(ctx, request.provider.look(ctx, read)).await {
-        Ok(Observed::Present(_)) => return None,
-        Ok(Observed::Absent { .. }) => Ok(Applied::Gone),
-        // The type cannot be read, so only an update can have reported the object missing.
-        Err(failure) if failure.verdict == FailureEffect::CannotTell => return None,
-        Err(failure) => Err(Failure {
-            verdict: FailureEffect::NothingDone,
-            ..failure
-        }),
-    };
-    Some(ProviderResponse::Applied(outcome))
+    query(ctx, request.provider.look(ctx, read)).await
+}
+
+/// An earlier instance of a resource, whose object was reported missing.
+struct MissingPredecessor {
+    id: InstanceId,
+    origin: InstanceId,
+    physical_id: Text,
+}
+
+fn missing_predecessor(state: &StateMachine, instance: InstanceId) -> Option<MissingPredecessor> {
+    let resource = state.instance(instance)?.row.resource;
+    let deposed = state.deposed(resource);
+    let missing = deposed.filter(|it| it.row.consent.is_missing).last()?;
+    Some(MissingPredecessor {
+        id: missing.id,
+        origin: missing.row.origin,
+        physical_id: missing.row.physical_id.clone()?,
+    })
 }

@@ -127,6 +127,8 @@ pub(crate) struct ActionSnapshot {
     /// Whether the instance's create failed or was interrupted, so that its object may be
     /// incomplete.
     pub(crate) tainted: bool,
+    /// Whether nothing proves that the object is the instance's, as after an operator's answer.
+    pub(crate) is_unproven: bool,
     /// Whether an operator has marked the object as healthy since its last action.
     pub(crate) is_untainted: bool,
     /// Whether the object was reported missing, and an attempt to recreate it has failed.
@@ -317,6 +319,7 @@ pub(crate) fn check_and_snapshot(
             && machine.drift_policy(instance) == Some(DriftPolicy::Report),
         traits: row.traits,
         tainted: row.tainted,
+        is_unproven: row.consent.is_unproven,
         is_untainted: row.marked_healthy,
         is_missing: row.consent.is_missing,
         lost_predecessors: predecessors_of_lost_create(machine, row),

@@ -467,6 +467,11 @@ impl ProviderRequest {
         }
     }
 
+    /// See [`Provider::with_edited_read`].
+    pub(super) fn with_edited_read(&self, private: &[u8]) -> Option<Bytes> {
+        self.provider.with_edited_read(private, &self.properties)
+    }
+
     /// Returns whether the call can safely be interrupted.
     pub(crate) fn cancels_safely(&self) -> bool {
         let schema = self.registry.schema(&self.definition.type_name);

@@ -77,6 +77,18 @@ pub(super) enum ObjectOwnership {
     Unknown,
 }
 
+/// Lets `create` run although `read` has failed, because some `read` commands work only after
+/// `create`. Warns unless `read` visibly depends on the output of `create`.
+fn unchecked(ctx: &CallContext, spec: &CommandSpec, failure: &Failure) -> CreateCheck {
+    if !spec.read_uses_output() {
+        ctx.remark(&format!(
+            "warning: `create` ran although `read` could not tell whether the object exists: {}",
+            failure.message
+        ));
+    }
+    CreateCheck::Run(Before::Unknown)
+}
+
 impl CommandProvider {
     /// Runs `read` to decide whether to create the object, adopt it or report a conflict.
     pub(super) async fn check_before_create(
@@ -90,11 +102,9 @@ impl CommandProvider {
         let printed = match self.run_read(ctx, spec, Prior::default()).await {
             Ok(ReadOutcome::Absent) => return Ok(CreateCheck::Run(Before::Absent)),
             Ok(ReadOutcome::Exists(printed)) => printed,
-            // Some `read` commands only work after `create` has run, because they depend on its
-            // output.
-            Ok(ReadOutcome::Inconclusive(_)) => return Ok(CreateCheck::Run(Before::Unknown)),
+            Ok(ReadOutcome::Inconclusive(failure)) => return Ok(unchecked(ctx, spec, &failure)),
             Err(failure) if failure.class == FailureClass::Permanent => {
-                return Ok(CreateCheck::Run(Before::Unknown));
+                return Ok(unchecked(ctx, spec, &failure));
             }
             Err(failure) => return Err(Failure::nothing_done(failure.class, failure.message)),
         };

@@ -120,15 +120,19 @@ impl CommandSpec {
     /// Returns whether `read` needs the output of `create`, and so misses the object of a create
     /// that did not finish. Without `delete`, a create must be safe to repeat anyway.
     pub(super) fn reads_only_by_id(&self) -> bool {
-        let uses = |variable| {
-            self.read
-                .iter()
-                .flatten()
-                .any(|word| mentions(word, variable))
-        };
         self.delete.is_some()
-            && (uses("ANNEAL_PHYSICAL_ID") || uses("ANNEAL_ATTRIBUTES"))
-            && !(uses("ANNEAL_INSTANCE_ID") || uses("ANNEAL_IDEMPOTENCY_KEY"))
+            && self.read_uses_output()
+            && !(self.read_uses("ANNEAL_INSTANCE_ID") || self.read_uses("ANNEAL_IDEMPOTENCY_KEY"))
+    }
+
+    /// Returns whether `read` mentions a value that `create` prints.
+    pub(super) fn read_uses_output(&self) -> bool {
+        self.read_uses("ANNEAL_PHYSICAL_ID") || self.read_uses("ANNEAL_ATTRIBUTES")
+    }
+
+    fn read_uses(&self, variable: &str) -> bool {
+        let mut words = self.read.iter().flatten();
+        words.any(|word| mentions(word, variable))
     }
 
     /// Returns whether the user, environment or secrets for the namespace's commands have changed

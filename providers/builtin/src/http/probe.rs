@@ -120,7 +120,7 @@ impl HttpProvider {
             None => {
                 return Err(Failure::cannot_tell(format!(
                     "the response to `find` has no value at {}, so it does not show whether the \
-                     object exists; correct `find.items`, or run `anneal resource resolve`",
+                     object exists; answer with `anneal stack resolve`, and correct `find.items`",
                     spec.find_items
                 )));
             }

@@ -62,6 +62,8 @@ pub(super) async fn start(
     // Encrypt the log if the previous process left it in plaintext. Ignore errors, because
     // encryption is attempted again the next time the process starts.
     let _ = record.log_file().seal_plaintext();
+    // The log also has the output of earlier starts, perhaps of a command that was since corrected.
+    let earlier_bytes = log_length(record);
     ensure_active(ctx)?;
     match launch(companion, ctx, record, &spec.order, sandbox).await {
         Ok(output) if output.status.success() => {}
@@ -80,7 +82,7 @@ pub(super) async fn start(
     match await_health(companion, ctx, record, spec).await? {
         Ok(state) => Ok(state),
         Err(reason) => {
-            let log_tail = record.log_file().tail(PROCESS_LOG_TAIL_BYTES);
+            let log_tail = log_tail_since(record, earlier_bytes);
             stop(ctx, record, spec.order.stop_timeout).await?;
             let message = if log_tail.is_empty() {
                 reason
@@ -89,6 +91,20 @@ pub(super) async fn start(
             };
             Err(Failure::nothing_done(FailureClass::Transient, message))
         }
+    }
+}
+
+/// Returns the offset of the log's end, or 0 if the log is missing or unreadable.
+fn log_length(record: &ProcessRecord) -> u64 {
+    let last = record.log_file().read_chunk(None, 1, false);
+    last.ok().flatten().map_or(0, |chunk| chunk.end)
+}
+
+fn log_tail_since(record: &ProcessRecord, offset: u64) -> String {
+    let log = record.log_file();
+    match log.read_chunk(Some(offset), PROCESS_LOG_TAIL_BYTES, false) {
+        Ok(Some(chunk)) if !chunk.has_more => chunk.text.trim_end().to_owned(),
+        _ => log.tail(PROCESS_LOG_TAIL_BYTES),
     }
 }
 

@@ -564,3 +564,21 @@ async fn process_log_size_is_bounded() {
         Ok(Applied::Deleted)
     );
 }
+
+#[tokio::test]
+async fn failed_start_quotes_only_its_own_output() {
+    let (host, provider) = (Host::with_unique_cluster(), provider());
+    let _cleanup = ProcessCleanup { host: &host };
+    let fail = async |text: &str, token| {
+        let wanted = values(json!({"command": format!("printf '%s!\\n' {text}; exit 1")}));
+        let created = create(&provider, &host.call("typo-1", token), PROCESS, &wanted).await;
+        created.unwrap_err().message
+    };
+    let first = fail("first", 1).await;
+    assert!(first.contains("first!"), "{first}");
+    let second = fail("second", 2).await;
+    assert!(
+        second.contains("second!") && !second.contains("first!"),
+        "{second}"
+    );
+}

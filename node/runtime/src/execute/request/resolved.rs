@@ -1,4 +1,4 @@
-//! Supplies the properties for deleting or updating an object that an operator resolved as present.
+//! Supplies the properties for deleting or updating an object that an operator has identified.
 //!
 //! No provider call has reported such an object, so only its physical id is stored. The provider
 //! gets the declared properties of the lost create instead.
@@ -31,8 +31,12 @@ impl ActionSnapshot {
     }
 
     fn may_be_unreported(&self) -> bool {
+        // A failed create has reported its leftover, but an operator's `--tainted` gives only an id.
+        let is_reported_leftover = self.tainted && !self.is_unproven;
         self.applied_fingerprint.is_none()
-            && !(self.tainted || self.traits.derived_id || is_hosted(&self.assignment.type_name))
+            && !(is_reported_leftover
+                || self.traits.derived_id
+                || is_hosted(&self.assignment.type_name))
     }
 
     /// For the deletion of an unreported object, resolves references to the instances that the

@@ -308,3 +308,41 @@ fn heat_client_replaces_and_deletes_leftovers() {
     until("DELETE_COMPLETE");
     assert!(!object.exists());
 }
+
+const COUNTED: &str = "
+resources:
+  site:
+    type: Anneal::Command
+    properties:
+      create: mkdir -p site && echo >> creates
+      read: test -d site
+      delete: rm -r site";
+
+#[test]
+fn corrected_read_keeps_the_object_but_still_finds_it_missing() {
+    let project = Project::new(&COUNTED.replace("-d site", "-d stie"));
+    project.run("apply shop.yaml --yes", 0);
+    project.write_template("shop.yaml", COUNTED);
+    project.run("apply shop.yaml --yes", 0);
+    assert_eq!(project.read("creates"), "\n");
+    project.run("plan shop.yaml --detailed-exitcode", 0);
+
+    std::fs::remove_dir(project.path("site")).unwrap();
+    project.write_template("shop.yaml", &COUNTED.replace("-d site", "-e site"));
+    project.run("apply shop.yaml --yes", 0);
+    assert_eq!(project.read("creates"), "\n\n");
+}
+
+#[test]
+fn create_warns_if_read_has_failed_before_it() {
+    for (read, warns) in [
+        ("tset -d site", true),
+        ("test -d site", false),
+        ("test -n \"$ANNEAL_PHYSICAL_ID\" || exit 2", false),
+    ] {
+        let project = Project::new(&COUNTED.replace("test -d site", read));
+        let applied = project.run("apply shop.yaml --yes", 0);
+        let output = applied.stdout + &applied.stderr;
+        assert_eq!(output.contains("could not tell"), warns, "{output}");
+    }
+}
