@@ -57,7 +57,10 @@ const KEYS_FILE: &str = "KEYS";
 #[derive(Debug, thiserror::Error)]
 pub enum RebootstrapError {
     /// The target directory is not empty.
-    #[error("{0} is not empty: restoring a cluster requires an empty data directory")]
+    #[error(
+        "{0} is not empty: restoring a cluster requires an empty data directory, such as a new \
+         subdirectory of this one"
+    )]
     NotEmpty(String),
     /// The backup file is invalid or incomplete.
     #[error("cannot use the backup {path}: {source}")]
@@ -477,7 +480,16 @@ fn sibling_path(target: &Path, suffix: &str) -> PathBuf {
     target.with_file_name(name)
 }
 
-fn write_error(path: &Path, source: io::Error) -> RebootstrapError {
+fn write_error(path: &Path, mut source: io::Error) -> RebootstrapError {
+    use io::ErrorKind::{CrossesDevices, ResourceBusy};
+    // Only a rename replaces a directory atomically, and a mount point cannot be renamed.
+    if matches!(source.kind(), CrossesDevices | ResourceBusy) {
+        let message = format!(
+            "{source}. The data directory must not be a mount point: create a subdirectory there, \
+             move the member's files into it if there are any, and pass that as --data-dir"
+        );
+        source = io::Error::new(source.kind(), message);
+    }
     RebootstrapError::Write {
         path: path.display().to_string(),
         source,

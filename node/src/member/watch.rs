@@ -43,7 +43,8 @@ const DAY_SECONDS: u64 = 24 * 60 * 60;
 
 const FULL_DATA_DISK: &str = "a leader whose disk is nearly full accepts only deletions, and a \
      member shuts down if its disk fills up";
-const FULL_HOST_DISK: &str = "commands, processes and plugins cannot start if that disk fills up";
+const FULL_HOST_DISK: &str = "commands, processes and plugins cannot start if that disk fills up, so \
+     free space or drain the member";
 const KEY_RELOAD_FAILED: &str = "the encryption key could not be reloaded (see the member's log), so \
      the previous key stays in use and a restart may fail: correct the key file or the key command, \
      and send SIGHUP";
@@ -111,7 +112,7 @@ fn check_local_health(context: &Context, tls: Option<&Tls>, clocks: &mut Clocks)
 fn describe_low_disk(directory: &Path, effect: &str) -> Option<String> {
     let space = DiskSpace::at(directory).ok()?;
     space.is_low().then(|| {
-        let (free, total) = (gib(space.free), gib(space.total));
+        let (free, total) = (size(space.free), size(space.total));
         format!(
             "only {free} of {total} is free for {}: {effect}",
             directory.display()
@@ -271,8 +272,12 @@ fn describe_expiring_certificates(tls: &Tls, now: SystemTime) -> Option<String> 
     (!expiring.is_empty()).then(|| expiring.join("; "))
 }
 
-fn gib(bytes: u64) -> String {
-    format!("{:.1} GiB", bytes as f64 / (1_u64 << 30) as f64)
+fn size(bytes: u64) -> String {
+    if bytes < 1 << 30 {
+        format!("{} MiB", bytes >> 20)
+    } else {
+        format!("{:.1} GiB", bytes as f64 / f64::from(1_u32 << 30))
+    }
 }
 
 /// Readings of the wall clock and the monotonic clock, which advance together unless the wall clock

@@ -235,7 +235,9 @@ impl Member {
         signed.print(
             ctx,
             &format!("member certificate for {hosts}"),
-            &format!("next, run on the member: {next}"),
+            &format!(
+                "next, run on the member: {next}\nto join an existing cluster, add --join ADDRESS"
+            ),
         )
     }
 }

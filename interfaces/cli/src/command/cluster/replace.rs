@@ -184,7 +184,8 @@ pub(super) async fn wait_until_idle(
             0 => return Ok(()),
             remaining if deadline.is_some_and(|deadline| Instant::now() > deadline) => {
                 return Err(Failure::GaveUp(format!(
-                    "timed out waiting: {remaining} actions are still running on member {member}"
+                    "timed out waiting: member {member} still runs {}",
+                    output::text::pluralize(u64::from(remaining), "action")
                 )));
             }
             _ => sleep(POLL_INTERVAL).await,

@@ -21,8 +21,17 @@ pub(in crate::late) enum TokenError {
     NoStack,
     #[error("{0}")]
     User(String),
-    #[error("cannot write to the run's home directory: {0}")]
+    #[error("cannot write to the run's home directory: {0}{hint}", hint = disk_hint(.0))]
     Home(#[from] io::Error),
+}
+
+fn disk_hint(error: &io::Error) -> &'static str {
+    if error.kind() == io::ErrorKind::StorageFull {
+        ". An administrator can find the host with `anneal cluster alarms`, and must free space \
+         there or drain it"
+    } else {
+        ""
+    }
 }
 
 /// Whom tokens name, and by which rules they are issued.
