@@ -117,9 +117,7 @@ impl Record {
             .is_some_and(|it| it.observed_ms.is_some() || (skips_refresh && it.modules.is_some()));
         // If the working directory was lost, refresh instead of trusting earlier drift checks.
         // Their results may be based on files that no longer exist.
-        // A destroy calls the provider for each object anyway, and could fail on one that is gone.
-        let reads_all = request.header.refresh
-            || settings.is_some_and(|it| it.refresh_only || (it.destroy && !it.skip_refresh));
+        let reads_all = request.header.refresh || settings.is_some_and(|it| it.refresh_only);
         let trusts = is_observed && !is_directory_lost && !reads_all;
         let run = RunRecord {
             time: reviewed.map_or(now, |it| it.run.time),

@@ -110,13 +110,3 @@ fn sibling_that_an_apply_has_damaged_is_repaired_by_the_next_apply() {
         assert_eq!(project.cloud.object("new")["value"], 1);
     }
 }
-
-#[test]
-fn destroy_reads_the_objects_despite_a_recent_drift_check() {
-    let project = created("on");
-    project.cloud.remove("database-a");
-    let plan = project.ok(&["plan", "-destroy"]).out;
-    assert!(plan.contains("5 to destroy"), "{plan}");
-    let plan = project.ok(&["plan", "-destroy", "-refresh=false"]).out;
-    assert!(plan.contains("6 to destroy"), "{plan}");
-}
