@@ -236,7 +236,8 @@ impl Member {
             ctx,
             &format!("member certificate for {hosts}"),
             &format!(
-                "next, run on the member: {next}\nto join an existing cluster, add --join ADDRESS"
+                "to join an existing cluster, add --join ADDRESS to the following command\n\
+                 next, run on the member: {next}"
             ),
         )
     }
