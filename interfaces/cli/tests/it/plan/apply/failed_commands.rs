@@ -336,7 +336,7 @@ fn corrected_read_keeps_the_object_but_still_finds_it_missing() {
 #[test]
 fn create_warns_if_read_has_failed_before_it() {
     for (read, warns) in [
-        ("tset -d site", true),
+        ("tesst -d site", true),
         ("test -d site", false),
         ("test -n \"$ANNEAL_PHYSICAL_ID\" || exit 2", false),
     ] {
