@@ -147,8 +147,9 @@ fn kind(named: ReferenceKind) -> &'static Kind {
         .expect("every `ReferenceKind` has an entry in `KINDS`")
 }
 
-/// How long a resolved name stays in the cache.
-const NAME_CACHE_TTL: Duration = Duration::from_secs(30);
+/// How long a resolved name stays in the cache. A burst of creates shares a lookup, but a name that
+/// is given to another object must reach every member before the user's next update does.
+const NAME_CACHE_TTL: Duration = Duration::from_secs(3);
 /// Maximum number of existing names to list in a "not found" error.
 const MAX_LISTED_NAMES: usize = 12;
 /// Maximum number of objects to list in search of a similar name, for a "not found" error.
@@ -167,6 +168,14 @@ impl NameCache {
         found.retain(|_, (_, since)| since.elapsed() < NAME_CACHE_TTL);
         let entry = found.entry((named, reference.to_owned()));
         Arc::clone(&entry.or_insert_with(|| (Arc::default(), Instant::now())).0)
+    }
+
+    /// Replaces what is cached for a name with the result of a newer lookup.
+    fn replace(&self, named: ReferenceKind, reference: &str, id: Option<String>) {
+        let resolved = (Arc::new(OnceCell::new_with(id)), Instant::now());
+        let mut found = self.0.lock().expect("lock poisoned");
+        found.retain(|_, (_, since)| since.elapsed() < NAME_CACHE_TTL);
+        found.insert((named, reference.to_owned()), resolved);
     }
 
     /// Empties the cache. Called after a failed create, because a cached name may now refer to a
@@ -341,12 +350,13 @@ impl Cloud {
         };
         match searched {
             Ok(NameLookup::Unique(id)) => {
-                // Cache the ID for the create that follows validation. If the name is already
-                // cached, `set` fails and the cached ID is kept.
-                let _ = self.name_cache.entry(kind.named, reference).set(id);
+                self.name_cache.replace(kind.named, reference, Some(id));
                 ConstraintCheck::Fits
             }
-            Ok(NameLookup::Unresolved(message)) => ConstraintCheck::Refused(message),
+            Ok(NameLookup::Unresolved(message)) => {
+                self.name_cache.replace(kind.named, reference, None);
+                ConstraintCheck::Refused(message)
+            }
             Err(failure) => ConstraintCheck::NotKnown(failure.message),
         }
     }

@@ -63,3 +63,25 @@ async fn administrator_cannot_name_the_security_group_of_another_project() {
     let groups = &port.attributes["show"]["security_groups"];
     assert_eq!(*groups, json!([own.physical_id]));
 }
+
+#[tokio::test]
+async fn name_that_moves_to_another_object_is_resolved_again() {
+    const NETWORK: &str = "OS::Neutron::Net";
+    let cloud = Cloud::start().await;
+    cloud.require_fake();
+    let (name, named) = (json!("blue"), json!({ "name": "blue" }));
+    let old = cloud.create("old", NETWORK, &named).await;
+    let checked = cloud.check("neutron.network", &name).await;
+    assert_eq!(checked, ConstraintCheck::Fits);
+
+    let renamed = json!({ "name": "retired" });
+    cloud.update("old", NETWORK, &old, &renamed).await;
+    let new = cloud.create("new", NETWORK, &named).await;
+    cloud.check("neutron.network", &name).await;
+    let port = json!({ "network": name });
+    let port = cloud.create("port", "OS::Neutron::Port", &port).await;
+    assert_eq!(
+        port.attributes["show"]["network_id"],
+        json!(new.physical_id)
+    );
+}
