@@ -11,25 +11,18 @@ use anneal_provider_core::{
     HandoverStep, Observed, Prior,
 };
 use anneal_statemachine::StateMachine;
-use anneal_statemachine::id::{InstanceId, Text};
+use anneal_statemachine::id::InstanceId;
 use anneal_statemachine::row::{self, Role};
 use anneal_statemachine::view::InstanceView;
-use anneal_store::cluster_id::id_at_creation;
 use futures_util::FutureExt;
 
 use super::call::{self, ProviderOperation, ProviderResponse};
 use super::duplicates::DuplicateSearch;
 use super::executor::Executor;
+use super::predecessor::Predecessor;
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
 use super::{late_create, missing, overwritten};
-
-/// An old instance that a newer instance of the same resource is replacing.
-struct Predecessor {
-    id: InstanceId,
-    origin: InstanceId,
-    physical_id: Text,
-}
 
 /// Moves attachments, such as ports, between a replaced object and its replacement during one
 /// action.
@@ -204,19 +197,8 @@ impl Handover<'_> {
         step: HandoverStep<'_>,
     ) -> Result<(), Failure> {
         let before = PriorState::load(&self.shared.replica.rows().newest(), predecessor.id)?;
-        let origin = predecessor.origin;
-        let cluster = id_at_creation(&self.shared.env.cluster_id, origin);
-        let ctx = CallContext {
-            instance_id: format!("{cluster}-{origin}"),
-            ..self.ctx.clone()
-        };
-        let prior = Prior {
-            properties: before.properties.as_ref(),
-            attributes: Some(&before.attributes),
-            physical_id: Some(&predecessor.physical_id),
-            private: &before.private,
-        };
-        self.send(&ctx, prior, step).await
+        let ctx = predecessor.context(self.shared, self.ctx);
+        self.send(&ctx, predecessor.prior(&before), step).await
     }
 
     /// Calls the provider, bounded by the lease and the action's deadline.
@@ -269,12 +251,5 @@ fn predecessors(
             && it.row.assignment.is_none()
             && definition.is_some_and(|(name, _)| **name == *type_name)
     });
-    let predecessor = |it: InstanceView<'_>| {
-        Some(Predecessor {
-            id: it.id,
-            origin: it.row.origin,
-            physical_id: it.row.physical_id.clone()?,
-        })
-    };
-    Some(older.filter_map(predecessor).collect())
+    Some(older.filter_map(Predecessor::of).collect())
 }

@@ -5,15 +5,15 @@
 //! missing. A plan cannot try the corrected `read`, because its author may not run commands.
 
 use anneal_provider_core::{
-    Applied, CallContext, Failure, FailureEffect, Observed, Prior, ReadRequest,
+    Applied, CallContext, Failure, FailureClass, FailureEffect, Observed, Prior, ReadRequest,
 };
 use anneal_statemachine::StateMachine;
-use anneal_statemachine::id::{InstanceId, Text};
+use anneal_statemachine::id::InstanceId;
 use anneal_statemachine::row::Action;
-use anneal_store::cluster_id::id_at_creation;
 
 use super::call::{ProviderResponse, query};
 use super::executor::Executor;
+use super::predecessor::Predecessor;
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
 
@@ -70,24 +70,26 @@ async fn before_create(
     let Some(private) = &request.with_edited_read(&stored.private) else {
         return Ok(None);
     };
-    let cluster = id_at_creation(&shared.env.cluster_id, missing.origin);
-    let ctx = CallContext {
-        instance_id: format!("{cluster}-{}", missing.origin),
-        ..ctx.clone()
-    };
     let prior = Prior {
-        properties: stored.properties.as_ref(),
-        attributes: Some(&stored.attributes),
-        physical_id: Some(&missing.physical_id),
         private,
+        ..missing.prior(&stored)
     };
-    Ok(match look(&ctx, request, prior).await? {
-        Observed::Absent { .. } => None,
-        Observed::Present(_) => Some(Applied::Conflict {
+    match look(&missing.context(shared, ctx), request, prior).await {
+        Ok(Observed::Absent { .. }) => Ok(None),
+        Ok(Observed::Present(_)) => Ok(Some(Applied::Conflict {
             physical_id: missing.physical_id.to_string(),
             message: "the edited `read` finds the object that seemed to be missing".to_owned(),
-        }),
-    })
+        })),
+        Err(failure) if failure.class == FailureClass::Aborted => Err(failure),
+        // Some reads fail precisely because the object is missing, which is also the last known fact.
+        Err(failure) => {
+            ctx.remark(&format!(
+                "warning: the edited `read` could not confirm that the object is missing: {}",
+                failure.message
+            ));
+            Ok(None)
+        }
+    }
 }
 
 async fn look(
@@ -103,20 +105,9 @@ async fn look(
     query(ctx, request.provider.look(ctx, read)).await
 }
 
-/// An earlier instance of a resource, whose object was reported missing.
-struct MissingPredecessor {
-    id: InstanceId,
-    origin: InstanceId,
-    physical_id: Text,
-}
-
-fn missing_predecessor(state: &StateMachine, instance: InstanceId) -> Option<MissingPredecessor> {
+/// Returns the last earlier instance of the resource whose object was reported missing.
+fn missing_predecessor(state: &StateMachine, instance: InstanceId) -> Option<Predecessor> {
     let resource = state.instance(instance)?.row.resource;
     let deposed = state.deposed(resource);
-    let missing = deposed.filter(|it| it.row.consent.is_missing).last()?;
-    Some(MissingPredecessor {
-        id: missing.id,
-        origin: missing.row.origin,
-        physical_id: missing.row.physical_id.clone()?,
-    })
+    Predecessor::of(deposed.filter(|it| it.row.consent.is_missing).last()?)
 }

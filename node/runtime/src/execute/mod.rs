@@ -24,6 +24,7 @@ mod name_holder;
 mod nested;
 mod outcome;
 mod overwritten;
+mod predecessor;
 mod preflight;
 mod prior_state;
 mod progress;

@@ -334,6 +334,19 @@ fn corrected_read_keeps_the_object_but_still_finds_it_missing() {
 }
 
 #[test]
+fn missing_object_is_created_although_its_edited_read_fails() {
+    let project = Project::new(COUNTED);
+    project.run("apply shop.yaml --yes", 0);
+    std::fs::remove_dir(project.path("site")).unwrap();
+    // `ls` exits with 2, which means "cannot tell".
+    project.write_template("shop.yaml", &COUNTED.replace("test -d", "ls"));
+    let applied = project.run("apply shop.yaml --yes", 0);
+    assert_eq!(project.read("creates"), "\n\n");
+    let output = applied.stdout + &applied.stderr;
+    assert!(output.contains("warning: "), "{output}");
+}
+
+#[test]
 fn create_warns_if_read_has_failed_before_it() {
     for (read, warns) in [
         ("tesst -d site", true),
