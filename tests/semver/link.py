@@ -9,7 +9,7 @@ Json = Any
 Item = dict[str, Json]
 
 # The version of rustdoc's format whose fields this module knows.
-FORMAT_VERSION = 57
+FORMAT_VERSION = 61
 # The fields that hold an id or a list of ids.
 ID_FIELDS = {"id", "parent", "items", "fields", "variants", "impls", "implementations"}
 
