@@ -164,6 +164,9 @@ def run_all(names: list[str], arguments: argparse.Namespace) -> bool:
                 reason = f": {result.details}" if result.outcome == "skipped" else ""
                 print(f"{result.outcome:8}{result.seconds:6.1f} s  {result.name}{reason}", flush=True)
                 results.append(result)
+            # Leaving the block would send SIGTERM, which a worker can swallow while it starts.
+            pool.close()
+            pool.join()
     failures = [result for result in results if result.outcome == "FAILED"]
     for failure in failures:
         print(f"\n---- {failure.name} ----\n{failure.details}")
