@@ -39,6 +39,7 @@ const HASHABLE: &[&str] = &[
     ".anneal.v1.Problem",
     ".anneal.v1.Reason",
     ".anneal.v1.RecordedPlan",
+    ".anneal.v1.Review",
     ".anneal.v1.Revision",
 ];
 
@@ -47,7 +48,9 @@ const HASHABLE: &[&str] = &[
 const NON_EXHAUSTIVE: &[&str] = &[
     ".anneal.log.v1.HostCommand.kind",
     ".anneal.log.v1.LostCreateFinding",
+    ".anneal.log.v1.RecordedStatus",
     ".anneal.log.v1.TemplateSender",
+    ".anneal.v1.CheckIdReply.result",
     ".anneal.v1.CheckOutcome",
     ".anneal.v1.ClusterCredentials",
     ".anneal.v1.InventoryEntry.Kind",

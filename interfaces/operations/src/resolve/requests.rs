@@ -99,7 +99,7 @@ pub async fn check(
         Some(CheckResult::Refusal(reason)) => return Ok(Checked::Refused { reason }),
         Some(CheckResult::Found(_)) => None,
         Some(CheckResult::Unchecked(reason)) => Some(reason),
-        None => Some("this client does not understand the member's reply".to_owned()),
+        _ => Some("this client does not understand the member's reply".to_owned()),
     };
     if let Some(reason) = unchecked
         && !options.skips_read

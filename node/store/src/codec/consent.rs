@@ -209,8 +209,9 @@ pub(super) fn read_cause(cause: proto::Cause) -> Result<Cause, DecodeError> {
     Ok(Cause::new(origin, cause.index))
 }
 
-pub(super) fn hold(hold: &Hold) -> instance_row::Hold {
-    match hold {
+/// Returns the fields `hold` and `edited_file` of an instance row, of which exactly one is set.
+pub(super) fn hold(hold: &Hold) -> (Option<instance_row::Hold>, Option<String>) {
+    let hold = match hold {
         Hold::Replacement {
             fingerprint,
             reason,
@@ -220,7 +221,7 @@ pub(super) fn hold(hold: &Hold) -> instance_row::Hold {
         }),
         Hold::MassVanish => instance_row::Hold::MassVanish(proto::Nothing {}),
         Hold::RecurringDrift => instance_row::Hold::RecurringDrift(proto::Nothing {}),
-        Hold::EditedFile { path } => instance_row::Hold::EditedFile(parts::text(path)),
+        Hold::EditedFile { path } => return (None, Some(parts::text(path))),
         Hold::Missing => instance_row::Hold::Missing(proto::Nothing {}),
         Hold::Update {
             fingerprint,
@@ -229,24 +230,30 @@ pub(super) fn hold(hold: &Hold) -> instance_row::Hold {
             fingerprint: parts::digest(fingerprint),
             reason: parts::text(reason),
         }),
-    }
+    };
+    (Some(hold), None)
 }
 
-pub(super) fn read_hold(hold: instance_row::Hold) -> Result<Box<Hold>, DecodeError> {
-    Ok(Box::new(match hold {
+pub(super) fn read_hold(
+    hold: Option<instance_row::Hold>,
+    edited_file: Option<String>,
+) -> Result<Option<Box<Hold>>, DecodeError> {
+    let Some(hold) = hold else {
+        return Ok(edited_file.map(|path| Box::new(Hold::EditedFile { path: path.into() })));
+    };
+    Ok(Some(Box::new(match hold {
         instance_row::Hold::HeldReplacement(held) => Hold::Replacement {
             fingerprint: parts::read_digest(&held.fingerprint)?,
             reason: held.reason.into(),
         },
         instance_row::Hold::MassVanish(_) => Hold::MassVanish,
         instance_row::Hold::RecurringDrift(_) => Hold::RecurringDrift,
-        instance_row::Hold::EditedFile(path) => Hold::EditedFile { path: path.into() },
         instance_row::Hold::Missing(_) => Hold::Missing,
         instance_row::Hold::HeldUpdate(held) => Hold::Update {
             fingerprint: parts::read_digest(&held.fingerprint)?,
             reason: held.reason.into(),
         },
-    }))
+    })))
 }
 
 pub(super) fn streak(&RepairStreak { count, last_ms }: &RepairStreak) -> proto::RepairStreak {

@@ -24,6 +24,7 @@ pub(super) fn instance(row: &InstanceRow) -> proto::InstanceRow {
             before_successor,
         }),
     };
+    let (hold, edited_file) = (row.consent.hold.as_deref()).map_or((None, None), consent::hold);
     proto::InstanceRow {
         resource: row.resource.0,
         deposed,
@@ -62,7 +63,8 @@ pub(super) fn instance(row: &InstanceRow) -> proto::InstanceRow {
         has_new_attributes: row.consent.has_new_attributes,
         was_marked: row.consent.was_marked,
         is_unproven: row.consent.is_unproven,
-        hold: row.consent.hold.as_deref().map(consent::hold),
+        hold,
+        edited_file,
     }
 }
 
@@ -120,7 +122,7 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
                 has_new_attributes: row.has_new_attributes,
                 was_marked: row.was_marked,
                 is_unproven: row.is_unproven,
-                hold: row.hold.map(consent::read_hold).transpose()?,
+                hold: consent::read_hold(row.hold, row.edited_file)?,
             }),
         },
         extras: Sparse::new(InstanceExtras {

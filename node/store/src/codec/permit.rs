@@ -155,11 +155,16 @@ fn recorded_object(object: &RecordedObject) -> proto::RecordedObject {
 }
 
 fn read_recorded_object(object: proto::RecordedObject) -> Result<Box<RecordedObject>, DecodeError> {
-    let status = match parts::read_enum(object.status, "status of a recorded object")? {
+    let field = "status of a recorded object";
+    let status = match parts::read_enum(object.status, field)? {
         proto::RecordedStatus::Current => RecordedStatus::Current,
         proto::RecordedStatus::Tainted => RecordedStatus::Tainted,
         proto::RecordedStatus::Deposed => RecordedStatus::Deposed,
         proto::RecordedStatus::Postponed => RecordedStatus::Postponed,
+        _ => {
+            let value = object.status.to_string();
+            return Err(DecodeError::Unknown { field, value });
+        }
     };
     let definition = required(object.definition, "a recorded object has no definition")?;
     let values = object.values.into_iter().map(report::read_value);
