@@ -134,6 +134,31 @@ async fn concurrent_submissions_are_serialized() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn concurrent_ups_of_a_new_stack_create_it_once() {
+    let world = TestServer::new().await;
+    let submissions = Vec::from_iter((1..7).map(|count| up("web", &values(count))));
+    let all = submissions.iter().map(|it| world.client.submit(it));
+    let replies = futures_util::future::try_join_all(all).await.unwrap();
+    assert_eq!(replies.iter().filter(|reply| reply.created).count(), 1);
+    let mut revisions = Vec::from_iter(replies.iter().map(|reply| reply.revision));
+    revisions.sort_unstable();
+    assert_eq!(revisions, [1, 2, 3, 4, 5, 6]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn up_succeeds_while_the_deletion_of_its_stack_finishes() {
+    let world = TestServer::new().await;
+    let web = name("web");
+    world.up_and_converge("web", &values(1)).await;
+    // The deletion must end after `up` has read the stack and before its change is committed. The
+    // sizes vary, so that some rounds meet that window.
+    for count in [1, 2, 5, 20, 50, 200].repeat(2) {
+        world.client.delete_stack(&id(), &web, None).await.unwrap();
+        world.up_and_converge("web", &values(count)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn all_template_errors_are_reported_with_locations() {
     let world = TestServer::new().await;
     let text = template(

@@ -272,6 +272,9 @@ pub enum Feature {
     IssuedCredentials,
     /// Enables `Difference::apply_record` and `StackRow::last_apply`.
     ApplyRecords,
+    /// The rejection of a create whose stack exists, or of an update whose stack is gone, is not
+    /// stored. The request can therefore be proposed again as the other kind of change.
+    CreateOrUpdate,
 }
 
 impl Feature {
@@ -366,7 +369,8 @@ impl Feature {
             | Self::VoidedReads
             | Self::RecordedObjects
             | Self::IssuedCredentials
-            | Self::ApplyRecords => 5,
+            | Self::ApplyRecords
+            | Self::CreateOrUpdate => 5,
         }
     }
 }

@@ -66,13 +66,18 @@ impl ApplyContext<'_> {
             }
             CommandKind::Host(command) => self.host_command(command),
             CommandKind::ChangeStack(change) => {
-                self.execute_once(change.request, |context| context.change_stack(change))
+                let retryable = self.retryable_rejections(&change.change);
+                self.execute_once_with(change.request, retryable, |context| {
+                    context.change_stack(change)
+                })
             }
             CommandKind::StagePart(part) => self.stage_part(part),
-            CommandKind::CommitStaged(commit) => self
-                .execute_once(commit.change.request, |context| {
+            CommandKind::CommitStaged(commit) => {
+                let retryable = self.retryable_rejections(&commit.change.change);
+                self.execute_once_with(commit.change.request, retryable, |context| {
                     context.commit_staged(commit)
-                }),
+                })
+            }
             CommandKind::Advance => self.advance(),
             CommandKind::Assign { items } => self.assign(&items),
             CommandKind::Report { items } => self.report(items),

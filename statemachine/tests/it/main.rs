@@ -10,6 +10,7 @@ mod member;
 mod names;
 mod pending_changes;
 mod records;
+mod requests;
 mod simulation;
 mod stories;
 mod tokens;

@@ -232,14 +232,18 @@ impl Submitter {
         mut is_linearized: bool,
     ) -> Result<SubmitOutcome, SubmitError> {
         let is_pinned = context.base.is_some() || received.header.plan_id.is_some();
+        let is_up = received.header.verb() == v1::Verb::Up;
         for _ in 0..MAX_ATTEMPTS {
             let before = self.replica.stack(&context.namespace, &context.name);
             // Unoptimized callers would each copy this large future onto the stack, and overflow it.
             match Box::pin(self.attempt(context, &received)).await {
                 Err(error) if !is_pinned && error.is_conflict() => {}
-                // The stack's deletion has just finished, so `up` must create the stack instead.
-                Err(SubmitError::Rejected(Rejection::StackNotFound { .. }))
-                    if !is_pinned && before.is_some() => {}
+                // The stack has appeared or disappeared since `up` chose between a create and an
+                // update, so choose again. Below `Feature::CreateOrUpdate`, the rejection is stored
+                // under the request id, and another attempt would only receive it again.
+                Err(SubmitError::Rejected(
+                    Rejection::AlreadyExists { .. } | Rejection::StackNotFound { .. },
+                )) if !is_pinned && is_up && self.replayed_result(context).is_none() => {}
                 Err(error) if is_linearized || matches!(error, SubmitError::Unavailable(_)) => {
                     return Err(error);
                 }
