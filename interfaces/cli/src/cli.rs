@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anneal_operations::options;
 pub(crate) use anneal_operations::options::WaitMode;
-pub(crate) use anneal_operations::options::parse_key_value;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 
 use crate::duration;
@@ -296,6 +295,8 @@ mod tests {
 
     #[test]
     fn a_parameter_is_split_at_its_first_equals_sign() {
+        use options::parse_key_value;
+
         assert_eq!(parse_key_value("a=b=c"), Ok(("a".into(), "b=c".into())));
         assert_eq!(parse_key_value("a="), Ok(("a".into(), String::new())));
         assert!(parse_key_value("=b").is_err());

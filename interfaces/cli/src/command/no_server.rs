@@ -64,10 +64,9 @@ pub(crate) mod heat {
 }
 
 pub(crate) mod settings {
-    use std::convert::Infallible;
     use std::ffi::OsString;
 
-    pub(crate) fn merge_into_arguments(words: Vec<OsString>) -> Result<Vec<OsString>, Infallible> {
+    pub(crate) fn merge_into_arguments(words: Vec<OsString>) -> Result<Vec<OsString>, String> {
         Ok(words)
     }
 }

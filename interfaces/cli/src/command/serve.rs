@@ -127,7 +127,7 @@ pub(crate) struct Serve {
     capacity: u32,
 
     /// Label to match against `placement` in templates. May be repeated
-    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = crate::cli::parse_key_value)]
+    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = anneal_operations::options::parse_key_value)]
     labels: Vec<(String, String)>,
 
     /// Raise the cluster's feature level once all members have supported a newer level for this
