@@ -1,12 +1,13 @@
-//! Tests that a repeated request receives the response of its original request.
+//! Tests for requests that the client repeats, or that the leader attempts again.
 
 use std::sync::Arc;
 
-use anneal_client::{ResourceName, StackName};
+use anneal_client::{Error, Goal, ResourceName, StackName};
 use anneal_provider::{
     Applied, ApplyRequest, CallContext, Companion, ConstraintCheck, Failure, LookUpRequest,
     Observed, PlanRequest, PlanResponse, Provider, ReadRequest, Registry, TypeSchema,
 };
+use anneal_test_support::TEST_TIMEOUT;
 use async_trait::async_trait;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
@@ -57,20 +58,61 @@ impl Provider for Gate {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn rejected_retry_returns_reply_of_original_that_was_committed_meanwhile() {
-    let (checks, mut pending) = mpsc::unbounded_channel();
+/// A template without resources, whose submission waits at the [`Gate`].
+const GATED: &str = "parameters:
+  word: {type: string, default: a, constraints: [{custom_constraint: test.gate}]}
+resources: {}
+";
+
+async fn gated_server() -> (
+    TestServer,
+    mpsc::UnboundedReceiver<oneshot::Sender<ConstraintCheck>>,
+) {
+    let (checks, pending) = mpsc::unbounded_channel();
     let schemas = [TypeSchema::new("Test::Gate", "")];
     let mut registry = Registry::built_in(&Companion::this_program());
     registry.add(Arc::new(Gate { schemas, checks })).unwrap();
-    let world = TestServer::with_registry(registry, |_| {}).await;
+    (TestServer::with_registry(registry, |_| {}).await, pending)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_change_is_not_merged_into_a_new_stack_of_the_same_name() {
+    for base_revision in [None, Some(1)] {
+        let (world, mut pending) = gated_server().await;
+        world.up_and_converge("web", &values(1)).await;
+        let mut submission = up("web", &template(GATED));
+        submission.base_revision = base_revision;
+        let client = world.client.clone();
+        let slow = tokio::spawn(async move { client.submit(&submission).await });
+        let check = pending.recv().await.unwrap();
+
+        let web = StackName::new("web");
+        let deleted = world.client.delete_stack(&id(), &web, None).await.unwrap();
+        let mut follow = world.client.follow(&web, Goal::Deleted, deleted.index);
+        follow.to_end(Some(TEST_TIMEOUT)).await.unwrap();
+        assert_eq!(world.up_and_converge("web", &values(3)).await.revision, 1);
+
+        check.send(ConstraintCheck::Fits).unwrap();
+        tokio::spawn(async move {
+            while let Some(check) = pending.recv().await {
+                check.send(ConstraintCheck::Fits).unwrap();
+            }
+        });
+        let result = slow.await.unwrap();
+        if base_revision.is_some() {
+            assert!(matches!(result, Err(Error::BaseMoved(_))), "{result:?}");
+        } else {
+            let stack = world.wait_converged("web", &result.unwrap()).await;
+            assert_eq!(stack.counts.unwrap_or_default().total, 0);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rejected_retry_returns_reply_of_original_that_was_committed_meanwhile() {
+    let (world, mut pending) = gated_server().await;
     world.up_and_converge("web", &values(1)).await;
-    let gated = template(
-        "parameters:
-  word: {type: string, default: a, constraints: [{custom_constraint: test.gate}]}
-resources: {}
-",
-    );
+    let gated = template(GATED);
     let submission = up("web", &gated);
     let send = || {
         let (client, submission) = (world.client.clone(), submission.clone());

@@ -50,6 +50,7 @@ impl Submitter {
             credentials: None,
         };
         let changing = ChangeKind::Rollback {
+            stack,
             base: failed,
             to,
             failed: Some(failed),

@@ -126,8 +126,8 @@ impl Submitter {
             }
             (None, false) => self.propose(context, ChangeKind::Create, difference).await,
             (Some(base), true) => self.destroy(context, base, difference).await,
-            (Some((_, revision)), false) => {
-                let kind = ChangeKind::Update(revision);
+            (Some((stack, revision)), false) => {
+                let kind = ChangeKind::Update(stack, revision);
                 let outcome = self.propose(context, kind, difference).await?;
                 if let Some(started_ms) = change.verified_ms {
                     self.record_check(outcome.stack, started_ms).await;
@@ -185,9 +185,10 @@ impl Submitter {
                 request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
                 ..context.clone()
             };
-            let removed = self.propose(&removal, ChangeKind::Update(base), difference);
+            let removed = self.propose(&removal, ChangeKind::Update(stack, base), difference);
             base = removed.await?.revision;
         }
+        self.check_same_stack(context, stack)?;
         let base = Some(base);
         let context = ChangeContext {
             base,

@@ -3,7 +3,7 @@
 use crate::submission::{ReceivedSubmission, SubmitError, check_prevent_destroy};
 use anneal_statemachine::{
     command::{Change, Consent, Difference, PlanPermits},
-    id::{RequestId, Revision},
+    id::{RequestId, Revision, StackId},
 };
 
 use super::{
@@ -13,7 +13,7 @@ use crate::configuration::{RunRecord, publication, run_id};
 use crate::preview::PlanEffects;
 
 impl Submitter {
-    /// Deletes the stack, which is at revision `base`.
+    /// Deletes `stack`, which is at revision `base`.
     ///
     /// The delete command cannot carry edited `delete` commands. A plan with such edits first commits
     /// them with `removal`, which removes all resources.
@@ -21,7 +21,8 @@ impl Submitter {
         &self,
         context: &ChangeContext,
         received: &ReceivedSubmission,
-        (mut base, mut removal): (Revision, Difference),
+        (stack, mut base): (StackId, Revision),
+        mut removal: Difference,
         effects: PlanEffects,
     ) -> Result<SubmitOutcome, SubmitError> {
         self.linearize().await?;
@@ -40,10 +41,11 @@ impl Submitter {
                 request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
                 ..context.clone()
             };
-            let removed = self.propose(&first, ChangeKind::Update(base), removal);
+            let removed = self.propose(&first, ChangeKind::Update(stack, base), removal);
             base = removed.await?.revision;
             context.base = Some(base);
         }
+        self.check_same_stack(&context, stack)?;
         let delete = Change::Delete {
             base: Some(base),
             // A Heat client has no plans, and Heat deletes the leftover of every failed create.

@@ -82,7 +82,7 @@ impl Submitter {
             action: Some(StackAction::Expand),
             ..difference
         };
-        let proposed = self.propose(&request, ChangeKind::Update(revision), difference);
+        let proposed = self.propose(&request, ChangeKind::Update(stack, revision), difference);
         match proposed.await {
             Err(SubmitError::Rejected(Rejection::BaseMoved { .. })) => Ok(false),
             proposed => proposed.map(|_| true),

@@ -253,7 +253,11 @@ impl Submitter {
                     if let Some(answer) = self.replayed_result(context) {
                         return answer;
                     }
-                    if self.replica.stack(&context.namespace, &context.name) == before {
+                    let now = self.replica.stack(&context.namespace, &context.name);
+                    // A pinned request was not meant for a new stack of the same name.
+                    let is_recreated =
+                        matches!((&before, &now), (Some(old), Some(new)) if old.id != new.id);
+                    if now == before || (is_pinned && is_recreated) {
                         return Err(error);
                     }
                 }
@@ -278,8 +282,9 @@ impl Submitter {
         let change = match (&prepared.base, header.verb()) {
             (None, _) => ChangeKind::Create,
             (Some(current), v1::Verb::Delete) => {
-                let removal = (current.revision, prepared.difference);
-                let deleted = self.delete(context, received, removal, effects.unwrap_or_default());
+                let base = (current.id, current.revision);
+                let effects = effects.unwrap_or_default();
+                let deleted = self.delete(context, received, base, prepared.difference, effects);
                 let mut outcome = Box::pin(deleted).await?;
                 outcome.warnings = prepared.warnings;
                 return Ok(outcome);
@@ -289,12 +294,17 @@ impl Submitter {
                 let (base, failed) = (current.revision, None);
                 if to == base && effects.is_some() && !current.deleting {
                     // A rollback to the current revision is a no-op, and would drop the approvals.
-                    ChangeKind::Update(base)
+                    ChangeKind::Update(current.id, base)
                 } else {
-                    ChangeKind::Rollback { base, to, failed }
+                    ChangeKind::Rollback {
+                        stack: current.id,
+                        base,
+                        to,
+                        failed,
+                    }
                 }
             }
-            (Some(current), _) => ChangeKind::Update(current.revision),
+            (Some(current), _) => ChangeKind::Update(current.id, current.revision),
         };
         let level = self.replica.read(|state| state.feature_level());
         if header.restores && level >= Feature::StackOperations.since() {

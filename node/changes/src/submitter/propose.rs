@@ -9,7 +9,7 @@ use crate::submission::{
 };
 use anneal_statemachine::{
     command::{Change, CommandKind, CommitStaged, Difference, StagePart},
-    id::Revision,
+    id::{Revision, StackId},
     outcome::{Outcome, Rejection},
 };
 use anneal_store::replica::{PendingProposal, ProposeError};
@@ -25,10 +25,11 @@ const MAX_PARTS_IN_FLIGHT: usize = 4;
 pub(super) enum ChangeKind {
     /// Creates a new stack.
     Create,
-    /// Updates a stack that is at the given revision.
-    Update(Revision),
-    /// Rolls back from revision `base` to revision `to`.
+    /// Updates the given stack, which is at the given revision.
+    Update(StackId, Revision),
+    /// Rolls `stack` back from revision `base` to revision `to`.
     Rollback {
+        stack: StackId,
         base: Revision,
         to: Revision,
         /// The failed revision, if this is an automatic rollback.
@@ -37,11 +38,21 @@ pub(super) enum ChangeKind {
 }
 
 impl ChangeKind {
+    /// Returns the stack that the change was computed against.
+    fn stack(&self) -> Option<StackId> {
+        match *self {
+            Self::Create => None,
+            Self::Update(stack, _) | Self::Rollback { stack, .. } => Some(stack),
+        }
+    }
+
     fn into_change(self, difference: Difference) -> Change {
         match self {
             Self::Create => Change::Create { difference },
-            Self::Update(base) => Change::Update { base, difference },
-            Self::Rollback { base, to, failed } => Change::Rollback {
+            Self::Update(_, base) => Change::Update { base, difference },
+            Self::Rollback {
+                base, to, failed, ..
+            } => Change::Rollback {
                 base,
                 to,
                 difference,
@@ -66,12 +77,11 @@ impl Submitter {
     ) -> Result<SubmitOutcome, SubmitError> {
         let (difference, compliant_base, _turn) = self.admit(request, difference).await?;
         let SplitDifference { parts, rest } = split_difference(difference).await?;
+        let stack = change_kind.stack();
         let change = request.to_command(change_kind.into_change(rest));
         // The log entries of a large change share a stage id. Use a new id for each attempt, so
         // that a retry cannot pick up entries left by an earlier attempt.
         let stage = stage_id(request.request);
-        let stack = self.replica.stack(&request.namespace, &request.name);
-        let stack = stack.map(|current| current.id);
         let parts = zip(0.., parts).map(|(part, content)| StagePart {
             stage,
             part,
@@ -88,11 +98,36 @@ impl Submitter {
                 change,
             }),
         };
+        if let Some(stack) = stack {
+            self.check_same_stack(request, stack)?;
+        }
         let outcome = to_submit_outcome(self.commit_accepted(kind).await?)?;
         if let Some(base) = compliant_base.filter(|_| outcome.changed) {
             (self.compilers.built_in).record_admitted(base, outcome.stack, outcome.revision);
         }
         Ok(outcome)
+    }
+
+    /// Checks that the name in `request` still refers to `stack`. Call this after all slow work, just
+    /// before the proposal.
+    ///
+    /// A command holds only a name and a base revision. If the stack has been deleted, a new stack
+    /// of the same name may be at that revision too, and the state machine would accept the change.
+    pub(super) fn check_same_stack(
+        &self,
+        request: &ChangeContext,
+        stack: StackId,
+    ) -> Result<(), SubmitError> {
+        let rejection = match self.replica.stack(&request.namespace, &request.name) {
+            Some(current) if current.id == stack => return Ok(()),
+            Some(current) => Rejection::BaseMoved {
+                current: current.revision,
+            },
+            None => Rejection::StackNotFound {
+                name: request.name.as_str().into(),
+            },
+        };
+        Err(rejection.into())
     }
 
     /// Proposes each part of a large change as a log entry, with up to `MAX_PARTS_IN_FLIGHT`

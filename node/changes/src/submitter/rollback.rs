@@ -111,7 +111,12 @@ impl Submitter {
             let to = rollback_target(&self.replica, &current, target.revision())?;
             let base = current.revision;
             let failed = None;
-            let change_kind = ChangeKind::Rollback { base, to, failed };
+            let change_kind = ChangeKind::Rollback {
+                stack: current.id,
+                base,
+                to,
+                failed,
+            };
             let consent = target.consent();
             let result = if to == current.revision && !current.deleting {
                 let difference = Difference {

@@ -40,13 +40,13 @@ impl Submitter {
             if current.options.suspended == suspended && !is_suspending {
                 return Ok(self.unchanged_result(&current));
             }
-            let base = current.revision;
+            let kind = ChangeKind::Update(current.id, current.revision);
             let difference = self
                 .run_job_in_namespace(&context.namespace, move |compiler, replica| {
                     suspension_difference(&compiler.registry, replica, &current, suspended)
                 })
                 .await?;
-            let proposed = self.propose(context, ChangeKind::Update(base), difference);
+            let proposed = self.propose(context, kind, difference);
             match proposed.await {
                 Err(error) if context.base.is_none() && error.is_conflict() => {}
                 other => return other,
