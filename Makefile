@@ -127,7 +127,7 @@ test: ## Run the unit and in-process tests and the main end-to-end tests, or any
 test-all: ## Run every test, including the browser tests, chaos runs and simulations
 test-long: ## Repeat the simulations, chaos runs and property tests with all their seeds and at full size (CRATE, ONLY)
 test test-all test-rest test-long: test-setup
-	@CARGO="$(CARGO)" python3 -B tests/runner $(TIER) --crates "$$CRATE" --only "$$ONLY"
+	@CARGO="$(CARGO)" python3 -B tests/tools/runner $(TIER) --crates "$$CRATE" --only "$$ONLY"
 
 test-setup:
 	@scripts/setup.sh git procps python3 python3-venv xz-utils
@@ -203,12 +203,12 @@ cluster: build ## Run a local three-member cluster until Ctrl-C
 
 audit: debug-binary ## Run random histories through the CLI, and check every cloud call against the permits (AUDIT_SEEDS=1-30)
 	@$(BUILD) --locked --all-features -p anneal-test-provider -p anneal-test-features --bin terraform-provider-rehearsal
-	@python3 -B tests/audit --anneal "$(DEBUG_BINARY)" --provider "$(CARGO_TARGET_DIR)/debug/terraform-provider-rehearsal" \
+	@python3 -B tests/e2e/audit --anneal "$(DEBUG_BINARY)" --provider "$(CARGO_TARGET_DIR)/debug/terraform-provider-rehearsal" \
 		--seeds $(AUDIT_SEEDS)
 
 chaos-build: setup
 	@$(BUILD) --release --locked -p anneal --bin anneal --features failpoints
-	@$(BUILD) --release --locked -p anneal-tests -p anneal-test-tools --bin cloud --bin chaos
+	@$(BUILD) --release --locked -p anneal-test-cluster -p anneal-test-chaos --bin cloud --bin chaos
 	@$(BUILD) --release --locked -p anneal-test-provider
 	@mkdir -p "$(CHAOS_DIR)"
 	@cd "$(CARGO_TARGET_DIR)/release" && cp anneal cloud chaos terraform-provider-rehearsal "$(CHAOS_DIR)"
@@ -222,7 +222,7 @@ chaos: chaos-build ## Inject faults into a cluster (SEED=1 MINUTES=10 MEMBERS=3 
 		--report "$(CARGO_TARGET_DIR)/chaos-$(SEED).json" --keep "$(CARGO_TARGET_DIR)/chaos-$(SEED)"
 
 chaos-hosts: debug-binary ## Lose, rebuild, stop and freeze separate hosts during applies, and test a rolling restart (HOST_SEEDS="1 2 3" ROUNDS=1)
-	@$(BUILD) --locked --all-features -p anneal-tests -p anneal-test-provider -p anneal-test-features \
+	@$(BUILD) --locked --all-features -p anneal-test-cluster -p anneal-test-provider -p anneal-test-features \
 		--bin hosts --bin terraform-provider-rehearsal
 	@set -e; for seed in $(HOST_SEEDS); do "$(CARGO_TARGET_DIR)/debug/hosts" chaos --seed $$seed --rounds $(ROUNDS); done
 	@"$(CARGO_TARGET_DIR)/debug/hosts" rolling-restart
@@ -248,7 +248,7 @@ semver: ## Check the public Rust API against the last release with cargo-semver-
 	@CARGO="$(CARGO)" scripts/semver.sh
 
 mutants: setup ## Run mutation tests: the tests, as CI runs them, must detect every injected bug (ONLY=name,name)
-	@$(BUILD) --locked --all-features -p anneal-test-tools -p anneal-test-features --bin mutants
+	@$(BUILD) --locked --all-features -p anneal-test-mutants -p anneal-test-features --bin mutants
 	@"$(CARGO_TARGET_DIR)/debug/mutants" $(if $(ONLY),--only "$(ONLY)") --directory "$(CARGO_TARGET_DIR)/mutants" \
 		--report "$(CARGO_TARGET_DIR)/mutants.json"
 
@@ -269,7 +269,7 @@ sim: setup ## Run randomized simulations of the state machine and the dispatcher
 
 soak: setup ## Run three members under load for SOAK=30 minutes, and check for memory, disk and file descriptor leaks
 	@$(BUILD) --release --locked -p anneal --bin anneal
-	@$(CARGO) run --release --locked -p anneal-test-tools --bin soak -- --minutes $(SOAK) --report "$(CARGO_TARGET_DIR)/soak.json"
+	@$(CARGO) run --release --locked -p anneal-test-chaos --bin soak -- --minutes $(SOAK) --report "$(CARGO_TARGET_DIR)/soak.json"
 
 storm: setup ## Stress-test proposals, log purges and checkpoints for STORM=150 seconds
 	@ANNEAL_STORM_SECONDS=$(STORM) $(CARGO) test --release --locked -p anneal-node --test it -- storm:: --nocapture
@@ -299,7 +299,7 @@ IDENTITY_PROVIDER = $(CARGO_TARGET_DIR)/identity-provider
 compare/sso: node-setup ## Sign in with the CLI and Chromium at a real identity provider on loopback (needs Node.js)
 	@scripts/setup.sh chromium chromium-driver
 	@$(NPM_INSTALL) --prefix "$(IDENTITY_PROVIDER)" oidc-provider@9.17.0
-	@cp tests/teams/identity-provider/server.mjs "$(IDENTITY_PROVIDER)"
+	@cp tests/e2e/teams/identity-provider/server.mjs "$(IDENTITY_PROVIDER)"
 	@IDENTITY_PROVIDER="$(abspath $(IDENTITY_PROVIDER))/server.mjs" \
 		$(CARGO) test --locked --all-features -p anneal-test-teams -p anneal-test-features --test it sso:: -- --include-ignored
 
@@ -317,41 +317,41 @@ compare/agent: debug-binary ## Run software deployments with the real guest agen
 
 CALLERS_VENV = $(CARGO_TARGET_DIR)/heat-callers
 
-$(CALLERS_VENV)/ready: tests/heat/callers/requirements.txt tests/heat/requirements.txt
+$(CALLERS_VENV)/ready: tests/compare/heat/callers/requirements.txt tests/compare/heat/requirements.txt
 	@python3 -m venv --clear "$(@D)"
 	@"$(@D)/bin/pip" install --quiet $(addprefix --requirement ,$^) && touch "$@"
 
 compare/callers: openstack-cloud debug-binary $(CALLERS_VENV)/ready ## Compare the results of openstacksdk and Ansible with those from the Heat of OS_CLOUD
-	@"$(CALLERS_VENV)/bin/python" -B tests/heat/callers/compare.py --anneal "$(DEBUG_BINARY)"
+	@"$(CALLERS_VENV)/bin/python" -B tests/compare/heat/callers/compare.py --anneal "$(DEBUG_BINARY)"
 
 compare/heat-move: openstack-cloud debug-binary $(CALLERS_VENV)/ready ## Move live stacks from the Heat of OS_CLOUD to Anneal and back
-	@"$(CALLERS_VENV)/bin/python" -B tests/heat/move.py --anneal "$(DEBUG_BINARY)"
+	@"$(CALLERS_VENV)/bin/python" -B tests/compare/heat/move.py --anneal "$(DEBUG_BINARY)"
 
 compare/heat-updates: openstack-cloud debug-binary ## Compare updates with real Heat; source an administrator's openrc first (ONLY=pattern selects cases)
-	@PYTHONPATH=tests/heat python3 -B -m differential compare --anneal "$(DEBUG_BINARY)" --only "$$ONLY" \
+	@PYTHONPATH=tests/compare/heat python3 -B -m differential compare --anneal "$(DEBUG_BINARY)" --only "$$ONLY" \
 		--cache "$(CARGO_TARGET_DIR)/heat-differential"
 
 compare/heat-histories: openstack-cloud debug-binary ## Compare the final statuses of random failures, cancellations and rollbacks with real Heat; source an administrator's openrc first
-	@PYTHONPATH=tests/heat python3 -B -m differential.histories --anneal "$(DEBUG_BINARY)" --cache "$(CARGO_TARGET_DIR)/heat-differential"
+	@PYTHONPATH=tests/compare/heat python3 -B -m differential.histories --anneal "$(DEBUG_BINARY)" --cache "$(CARGO_TARGET_DIR)/heat-differential"
 
 compare/heat-imports: openstack-cloud debug-binary ## Move objects with edge values from real Heat, and require empty plans; source an administrator's openrc first (ONLY=pattern)
-	@PYTHONPATH=tests/heat python3 -B -m differential import --anneal "$(DEBUG_BINARY)" --only "$$ONLY"
+	@PYTHONPATH=tests/compare/heat python3 -B -m differential import --anneal "$(DEBUG_BINARY)" --only "$$ONLY"
 
 MOTO_FLAG = --moto "$$(command -v moto_server || scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto")"
 HCL_FLAGS = $(if $(REGISTRY),--registry "$(REGISTRY)") $(MOTO_FLAG)
 
 compare/hcl: debug-binary ## Compare plans with those of tofu for the Terraform configurations in DIRS (REGISTRY=DIR holds registry modules)
-	@python3 -B tests/hcl/compare.py --anneal "$(DEBUG_BINARY)" --cache "$(CARGO_TARGET_DIR)/hcl" $(HCL_FLAGS) \
-		$(or $(DIRS),tests/hcl/configurations/*)
+	@python3 -B tests/compare/hcl/compare.py --anneal "$(DEBUG_BINARY)" --cache "$(CARGO_TARGET_DIR)/hcl" $(HCL_FLAGS) \
+		$(or $(DIRS),tests/compare/hcl/configurations/*)
 
 compare/hcl-edits: debug-binary ## Apply random edits with tofu and Anneal, and compare the provider's changes (SEED=1 SEQUENCES=20)
 	@$(BUILD) --locked --all-features -p anneal-test-provider -p anneal-test-features --bin terraform-provider-rehearsal
-	@python3 -B tests/hcl/differential.py --anneal "$(DEBUG_BINARY)" --provider "$(CARGO_TARGET_DIR)/debug/terraform-provider-rehearsal" \
+	@python3 -B tests/compare/hcl/differential.py --anneal "$(DEBUG_BINARY)" --provider "$(CARGO_TARGET_DIR)/debug/terraform-provider-rehearsal" \
 		--seed $(SEED) $(if $(SEQUENCES),--sequences $(SEQUENCES))
 
 compare/hcl-incremental: debug-binary ## Check incremental against full plans, with random edits to public modules (SEED=1 SEQUENCES=5; AWS=yes uses moto; CLONES=DIR holds OWNER/NAME/)
 	@$(BUILD) --locked --all-features -p anneal-test-provider -p anneal-test-features --bin terraform-provider-rehearsal
-	@python3 -B tests/hcl/incremental.py --anneal "$(DEBUG_BINARY)" --provider "$(CARGO_TARGET_DIR)/debug/terraform-provider-rehearsal" \
+	@python3 -B tests/compare/hcl/incremental.py --anneal "$(DEBUG_BINARY)" --provider "$(CARGO_TARGET_DIR)/debug/terraform-provider-rehearsal" \
 		--clones "$(or $(CLONES),$(CARGO_TARGET_DIR)/public-modules)" --seed $(SEED) $(if $(SEQUENCES),--sequences $(SEQUENCES)) $(if $(AWS),$(MOTO_FLAG))
 
 compare/providers: export PROVIDER_RELEASES = $(CARGO_TARGET_DIR)/provider-releases
@@ -361,29 +361,29 @@ compare/providers: setup ## Apply with a 2023 release of a real provider, and up
 	@$(CARGO) test --locked --all-features -p anneal-test-configurations -p anneal-test-features --test it -- --ignored real_provider
 
 compare/hcl-round-trip: debug-binary ## Move the objects of the configurations in DIRS from tofu to Anneal and back, on moto
-	@python3 -B tests/hcl/round_trip.py --anneal "$(DEBUG_BINARY)" $(HCL_FLAGS) $(or $(DIRS),tests/hcl/round-trip)
+	@python3 -B tests/compare/hcl/round_trip.py --anneal "$(DEBUG_BINARY)" $(HCL_FLAGS) $(or $(DIRS),tests/compare/hcl/round-trip)
 
 compare/linked: debug-binary ## Compare the downstream plan of examples/linked/aws with what applying the stacks does, on moto
-	@python3 -B tests/hcl/linked.py --anneal "$(DEBUG_BINARY)" $(HCL_FLAGS)
+	@python3 -B tests/compare/hcl/linked.py --anneal "$(DEBUG_BINARY)" $(HCL_FLAGS)
 
 compare/hcl-openstack: openstack-cloud debug-binary ## Move a network and a server from tofu to Anneal and back, with Terraform's OpenStack provider (IMAGE, FLAVOR)
 	@TF_VAR_image="$(IMAGE)" TF_VAR_flavor="$(FLAVOR)" \
-		python3 -B tests/hcl/round_trip.py --anneal "$(DEBUG_BINARY)" --openstack tests/hcl/openstack
+		python3 -B tests/compare/hcl/round_trip.py --anneal "$(DEBUG_BINARY)" --openstack tests/compare/hcl/openstack
 
 compare/hcl-expressions: ## Compare the results of 100,000 random expressions with those of tofu
 	@$(BUILD) --release --locked -p anneal-tf-eval --example answers
-	@python3 -B tests/hcl/expressions/compare.py --cases 100000 --anneal "$(CARGO_TARGET_DIR)/release/examples/answers"
+	@python3 -B tests/compare/hcl/expressions/compare.py --cases 100000 --anneal "$(CARGO_TARGET_DIR)/release/examples/answers"
 
 TOFU_TOOLS = $(CARGO_TARGET_DIR)/tofu-tools
 TOFU_PACKAGES = opentofu terragrunt conftest rclone terraform-provider-aws terraform-provider-random
 
 compare/fmt: debug-binary ## Compare fmt with tofu's on ten public repositories and on mangled copies (CLONES=DIR holds OWNER/NAME/; ONLY=pattern)
-	@python3 -B tests/hcl/fmt.py --anneal "$(DEBUG_BINARY)" --only "$$ONLY" --seed $(SEED) \
+	@python3 -B tests/compare/hcl/fmt.py --anneal "$(DEBUG_BINARY)" --only "$$ONLY" --seed $(SEED) \
 		--clones "$(or $(CLONES),$(CARGO_TARGET_DIR)/fmt-repositories)"
 
 compare/lock-files: $(if $(ANNEAL),,debug-binary) ## Compare the lock files of init with tofu's, for combinations of caches, mirrors and registries (ONLY=pattern)
 	@scripts/setup.sh openssl gpg gpg-agent
-	@PYTHONPATH=tests/hcl python3 -B tests/hcl/lock_files --anneal "$(or $(ANNEAL),$(DEBUG_BINARY))" --only "$$ONLY"
+	@PYTHONPATH=tests/compare/hcl python3 -B tests/compare/hcl/lock_files --anneal "$(or $(ANNEAL),$(DEBUG_BINARY))" --only "$$ONLY"
 
 AZURITE_VERSION = 3.38.0
 AZURITE = $(CARGO_TARGET_DIR)/azurite-$(AZURITE_VERSION)
@@ -394,14 +394,14 @@ $(AZURITE)/ready: | node-setup
 
 compare/wrappers: debug-binary $(AZURITE)/ready ## Run Terragrunt, Ansible, tftest and conftest on Anneal, and share remote states with tofu (needs micromamba and Node.js; ONLY=pattern)
 	@scripts/conda.sh "$(TOFU_TOOLS)" $(TOFU_PACKAGES)
-	@python=$$(scripts/venv.sh wrappers) && PATH="$(abspath $(AZURITE))/node_modules/.bin:$$PATH" PYTHONPATH=tests/hcl \
-		"$$python" -B tests/hcl/wrappers --anneal "$(DEBUG_BINARY)" \
+	@python=$$(scripts/venv.sh wrappers) && PATH="$(abspath $(AZURITE))/node_modules/.bin:$$PATH" PYTHONPATH=tests/compare/hcl \
+		"$$python" -B tests/compare/hcl/wrappers --anneal "$(DEBUG_BINARY)" \
 		--tools "$(TOFU_TOOLS)" $(MOTO_FLAG) --only "$$ONLY" $(if $(ENGINE),--engine "$(ENGINE)")
 
 compare/aws-types: setup ## Lose and recover a create of every tested AWS type, with the real provider on moto (needs micromamba; ONLY=type,type)
 	@scripts/conda.sh "$(TOFU_TOOLS)" $(TOFU_PACKAGES)
 	@$(CARGO) test --locked --all-features -p anneal-test-provider -p anneal-test-features --test it --no-run
-	@python3 -B tests/hcl/aws_types.py --mirror "$(TOFU_TOOLS)/plugins" $(MOTO_FLAG) -- \
+	@python3 -B tests/compare/hcl/aws_types.py --mirror "$(TOFU_TOOLS)/plugins" $(MOTO_FLAG) -- \
 		$(CARGO) test --locked --all-features -p anneal-test-provider -p anneal-test-features --test it -- --ignored --nocapture aws::types
 
 PIPELINE_TOOLS = $(CARGO_TARGET_DIR)/pipeline-tools
@@ -410,7 +410,7 @@ compare/pipeline: debug-binary ## Run a month of CI jobs with tofu and with thre
 	@scripts/setup.sh openssl
 	@scripts/conda.sh "$(PIPELINE_TOOLS)" kubernetes-server=1.34 etcd bubblewrap opentofu \
 		$(addprefix terraform-provider-,archive external kubernetes local random)
-	@PYTHONPATH=tests/hcl:tests/kubernetes python3 -B tests/hcl/pipeline --anneal "$(DEBUG_BINARY)" \
+	@PYTHONPATH=tests/compare/hcl:tests/e2e/kubernetes python3 -B tests/compare/hcl/pipeline --anneal "$(DEBUG_BINARY)" \
 		--tools "$(PIPELINE_TOOLS)" $(MOTO_FLAG) --only "$$ONLY"
 
 SERVER_TOOLS = $(CARGO_TARGET_DIR)/server-tools
@@ -418,31 +418,31 @@ SERVER_TOOLS = $(CARGO_TARGET_DIR)/server-tools
 compare/servers: $(if $(ANNEAL),,debug-binary) ## Compare a member with tofu on real PostgreSQL, Vault and Kubernetes servers (needs micromamba; ONLY=pattern)
 	@scripts/conda.sh "$(SERVER_TOOLS)" opentofu=1.11 postgresql vault kubernetes-server=1.34 etcd openssl bubblewrap \
 		$(addprefix terraform-provider-,azurerm=4 helm=3 kubernetes=3 postgresql vault=5)
-	@PYTHONPATH=tests/hcl:tests/kubernetes python3 -B tests/hcl/servers --anneal "$(or $(ANNEAL),$(DEBUG_BINARY))" \
+	@PYTHONPATH=tests/compare/hcl:tests/e2e/kubernetes python3 -B tests/compare/hcl/servers --anneal "$(or $(ANNEAL),$(DEBUG_BINARY))" \
 		--tools "$(SERVER_TOOLS)" --only "$$ONLY"
 
 HOST_LOSS_TOOLS = $(CARGO_TARGET_DIR)/host-loss-tools
 
 compare/host-loss: $(if $(ANNEAL),,debug-binary) ## Lose the host of ten applies on moto, and count those that finish unattended (needs micromamba; SPREAD=time or writes; DIRS=DIR)
 	@scripts/conda.sh "$(HOST_LOSS_TOOLS)" bubblewrap terraform-provider-aws
-	@moto=$$(scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto") && PYTHONPATH=tests/hcl:tests/kubernetes \
-		"$${moto%/*}/python" -B tests/hcl/host_loss --anneal "$(or $(ANNEAL),$(DEBUG_BINARY))" --tools "$(HOST_LOSS_TOOLS)" \
-		--moto "$$moto" --spread $(or $(SPREAD),time) $(or $(DIRS),tests/hcl/host_loss/configuration)
+	@moto=$$(scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto") && PYTHONPATH=tests/compare/hcl:tests/e2e/kubernetes \
+		"$${moto%/*}/python" -B tests/compare/hcl/host_loss --anneal "$(or $(ANNEAL),$(DEBUG_BINARY))" --tools "$(HOST_LOSS_TOOLS)" \
+		--moto "$$moto" --spread $(or $(SPREAD),time) $(or $(DIRS),tests/compare/hcl/host_loss/configuration)
 
 ISSUER_TOOLS = $(CARGO_TARGET_DIR)/issuer-tools
 
 compare/issuer: $(if $(ANNEAL),,debug-binary) ## Log in to a real Vault, and to moto, with the tokens that a cluster issues (needs micromamba; ONLY=pattern)
 	@scripts/conda.sh "$(ISSUER_TOOLS)" opentofu=1.11 vault bubblewrap $(addprefix terraform-provider-,aws external time vault=5)
-	@moto=$$(scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto") && PYTHONPATH=tests/hcl:tests/hcl/servers:tests/kubernetes \
-		"$${moto%/*}/python" -B tests/hcl/issuer --anneal "$(or $(ANNEAL),$(DEBUG_BINARY))" --tools "$(ISSUER_TOOLS)" \
+	@moto=$$(scripts/moto.sh "$(CARGO_TARGET_DIR)/demo-aws/moto") && PYTHONPATH=tests/compare/hcl:tests/compare/hcl/servers:tests/e2e/kubernetes \
+		"$${moto%/*}/python" -B tests/compare/hcl/issuer --anneal "$(or $(ANNEAL),$(DEBUG_BINARY))" --tools "$(ISSUER_TOOLS)" \
 		--moto "$$moto" --only "$$ONLY"
 
 AZURE_TOOLS = $(CARGO_TARGET_DIR)/azure-tools
 
 compare/azure: ## Try the Azure rows of the identity table with the real provider and a mock (needs micromamba; ONLY=pattern)
 	@scripts/conda.sh "$(AZURE_TOOLS)" terraform-provider-azurerm=4 grpcio msgpack-python openssl
-	@PATH="$(abspath $(AZURE_TOOLS))/bin:$$PATH" PYTHONPATH=tests/hcl:tests/hcl/servers:tests/kubernetes \
-		python3 -B tests/hcl/azure_rows --tools "$(AZURE_TOOLS)" --only "$$ONLY"
+	@PATH="$(abspath $(AZURE_TOOLS))/bin:$$PATH" PYTHONPATH=tests/compare/hcl:tests/compare/hcl/servers:tests/e2e/kubernetes \
+		python3 -B tests/compare/hcl/azure_rows --tools "$(AZURE_TOOLS)" --only "$$ONLY"
 
 # The recipes of `make bench NAME=x`.
 
@@ -485,16 +485,16 @@ bench/flows: $(if $(ANNEAL),,build) ## Compare small flows of Python steps with 
 bench/calls: ## Compare slow provider calls with the limit that concurrency allows (PROVIDER=http, hosted or openstack)
 bench/drift: ## Measure the CPU time of background drift checks of 100,000 objects (PROVIDER=file or hosted)
 bench/calls bench/drift: bench/%: build
-	@$(BUILD) --release --locked -p anneal-tests --bin cloud
+	@$(BUILD) --release --locked -p anneal-test-cluster --bin cloud
 	@$(BUILD) --release --locked -p anneal-test-provider
 	@$(CARGO) run --release --locked -p anneal-bench -- $* $(if $(PROVIDER),--provider $(PROVIDER))
 
 bench/beside: build ## Compare a member and local state with tofu: create, change and destroy AWS objects on moto (ENVIRONMENTS=4 of 50 objects each; LATENCY_MS=50 delays each call)
-	@python3 -B tests/hcl/beside.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) \
+	@python3 -B tests/compare/hcl/beside.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) \
 		--environments $(or $(ENVIRONMENTS),4) --latency-ms $(or $(LATENCY_MS),0)
 
 bench/plugins: build ## Measure the plugin memory and drift checks of 500 small AWS stacks on moto
-	@python3 -B tests/hcl/stacks.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)
+	@python3 -B tests/compare/hcl/stacks.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS)
 
 FLEET_PROVIDERS = $(CARGO_TARGET_DIR)/fleet-providers
 FLEET_HAS_AWS = $(findstring aws,$(or $(ONLY),aws))
@@ -524,12 +524,12 @@ bench/downstream: build ## Compare a downstream plan among 11 and 1,000 stacks, 
 	@$(CARGO) run --release --locked -p anneal-bench -- downstream --tools "$(TOFU_TOOLS)/bin"
 
 bench/hcl: build ## Compare validate and plan with tofu on the configurations in DIRS and on 10,000 instances
-	@python3 -B tests/hcl/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) $(DIRS)
+	@python3 -B tests/compare/hcl/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) $(DIRS)
 
 bench/openstack: openstack-cloud release-binary ## Compare with direct API calls for GROUPS=60 servers, each with a network, subnet, port and volume (IMAGE, FLAVOR; FAKE=yes uses a fake cloud)
 	@$(CARGO) run --release --locked -p anneal-bench -- openstack --groups $(GROUPS) --image "$(IMAGE)" --flavor "$(FLAVOR)" \
 		$(if $(FAKE),--fake) --json "$(CARGO_TARGET_DIR)/openstack.json"
 
 bench/beside-heat: openstack-cloud build $(CALLERS_VENV)/ready ## Compare with the Heat of OS_CLOUD on the OpenStack examples (START_HEAT and STOP_HEAT also count Heat's API calls)
-	@"$(CALLERS_VENV)/bin/python" -B tests/heat/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" --image "$(IMAGE)" --flavor "$(FLAVOR)" \
+	@"$(CALLERS_VENV)/bin/python" -B tests/compare/heat/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" --image "$(IMAGE)" --flavor "$(FLAVOR)" \
 		--public-network "$(PUBLIC_NETWORK)" --start-heat "$$START_HEAT" --stop-heat "$$STOP_HEAT"

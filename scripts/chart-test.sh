@@ -12,4 +12,4 @@ scripts/conda.sh "$tools" kubernetes-server=1.34 kubernetes-client=1.34 kubernet
 
 # The namespaces have no route to the outside, and all of their processes end with the test.
 PATH=$tools/bin:$PATH:/usr/sbin exec unshare --net --mount --pid --fork --mount-proc --kill-child \
-  tini -- python3 -B tests/kubernetes "$@"
+  tini -- python3 -B tests/e2e/kubernetes "$@"

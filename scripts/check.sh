@@ -27,7 +27,7 @@ while IFS= read -rd '' path; do
 done < <(git diff -z --name-only --no-renames "$base" -- && git ls-files -z --others --exclude-standard)
 # A failed listing must not pass for an unchanged tree.
 wait $!
-unset 'changed[tests/features]'
+unset 'changed[tests/tools/features]'
 crates=${!changed[*]}
 echo "Crates changed since $base: ${crates:-none}"
 git diff --quiet "$base" -- Cargo.toml Cargo.lock ||
@@ -36,4 +36,4 @@ git diff --quiet "$base" -- Cargo.toml Cargo.lock ||
 "$cargo" fmt --all --check
 # Cargo skips the crates that the change does not affect.
 "$cargo" clippy --locked --workspace --all-features --all-targets -- -Dwarnings
-exec python3 -B "$(dirname "$0")/../tests/runner" check --crates "$crates tests/architecture"
+exec python3 -B "$(dirname "$0")/../tests/tools/runner" check --crates "$crates tests/tools/architecture"

@@ -25,7 +25,7 @@ fi
 # dependencies.
 printf '#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc "$@"\n' >"$home/rustdoc"
 chmod +x "$home/rustdoc"
-crates=$(python3 -B tests/semver crates)
+crates=$(python3 -B tests/tools/semver crates)
 
 # Copies the rustdoc JSON of the crates that exist in the current directory's workspace to OUTPUT.
 # Usage: document TARGET_DIRECTORY OUTPUT CARGO_FLAG...
@@ -69,5 +69,5 @@ fi
 
 # These features are those of `make verify`, which has usually checked the dependencies already.
 document "$target" "$scratch/current" --all-features -p anneal-test-features
-python3 -B tests/semver check --tool "$tool/bin/cargo-semver-checks" --released "$released" --current "$scratch/current"
-echo "semver: the Rust API is compatible with $release, apart from the exceptions in tests/semver/api.toml"
+python3 -B tests/tools/semver check --tool "$tool/bin/cargo-semver-checks" --released "$released" --current "$scratch/current"
+echo "semver: the Rust API is compatible with $release, apart from the exceptions in tests/tools/semver/api.toml"

@@ -2,10 +2,10 @@
 # Installs the guest agent (os-collect-config and the scripts of heat-agents) from PyPI into the
 # target directory, and runs software deployments with it against a temporary member.
 #
-# Usage: test-agent.sh BINARY [OPTION...]   See tests/heat/agent/run.py for the options.
+# Usage: test-agent.sh BINARY [OPTION...]   See tests/compare/heat/agent/run.py for the options.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
-runner=$root/tests/heat/agent
+runner=$root/tests/compare/heat/agent
 venv=${CARGO_TARGET_DIR:-$root/target}/heat-agent
 scripts=heat-agents==13.0.0
 

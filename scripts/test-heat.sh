@@ -2,10 +2,10 @@
 # Installs Heat's functional tests from PyPI into the target directory, and runs them against a
 # temporary member. Requires Python 3.11 or later.
 #
-# Usage: test-heat.sh BINARY [OPTION...]   See tests/heat/upstream/run.py for the options.
+# Usage: test-heat.sh BINARY [OPTION...]   See tests/compare/heat/upstream/run.py for the options.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
-runner=$root/tests/heat/upstream
+runner=$root/tests/compare/heat/upstream
 venv=${CARGO_TARGET_DIR:-$root/target}/heat-tests
 
 requirements=$(cat "$runner/clients.txt" "$runner/suites.txt")

@@ -14,7 +14,7 @@ all=(--locked --all-features -p anneal-test-features)
 
 export ANNEAL_TEST_CLOUD=$OS_CLOUD ANNEAL_TEST_ADMIN_CLOUD=${OS_ADMIN_CLOUD:-}
 status=0
-CARGO=$cargo python3 -B tests/runner all --crates "providers/openstack tests" --only "${1:-}" --slots 2 \
+CARGO=$cargo python3 -B tests/tools/runner all --crates "providers/openstack tests/e2e/cluster" --only "${1:-}" --slots 2 \
   --module={drift,imports,lifecycle,lost,replacements,types,openstack} || status=$?
 
 if [ "${OS_PASSWORD:-}" != secret ] || [ -z "${OS_AUTH_URL:-}" ]; then
@@ -25,5 +25,5 @@ fi
 coproc fake_cloud { exec "${CARGO_TARGET_DIR:-target}/debug/openstack-fake"; }
 trap 'kill "$fake_cloud_PID" 2>/dev/null' EXIT
 read -r url <&"${fake_cloud[0]}"
-python3 tests/openstack/compare/compare.py "$url" || status=1
+python3 tests/fakes/openstack/compare/compare.py "$url" || status=1
 exit $status

@@ -11,7 +11,7 @@ use super::{
     markdown::{figure, head, row},
     testbed::{Testbed, at_least_one, catch_panic},
 };
-use anneal_tests::Browser;
+use anneal_test_harness::Browser;
 
 const SMALL_STACK_SIZE: usize = 20;
 /// The resource types in the test stack. The resources of each type form one dependency layer,

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anneal_tests::Build;
+use anneal_test_harness::Build;
 use clap::Args;
 
 use crate::{

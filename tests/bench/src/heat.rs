@@ -307,7 +307,7 @@ struct HeatClient {
 impl HeatClient {
     fn new(testbed: &Testbed) -> Self {
         Self {
-            http: anneal_tests::http_client(),
+            http: anneal_test_harness::http_client(),
             base: format!("http://{}/v1/default", testbed.cluster.members[0].address()),
         }
     }

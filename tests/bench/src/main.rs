@@ -7,7 +7,7 @@ use anneal_bench::{
     beside, browser, calls, compare, curves, dependencies, groups, heat, idle, interrupt, modules,
     openstack, patch, profile, reaction, restart, secure, table, teams, workflows,
 };
-use anneal_tests::interrupted;
+use anneal_test_harness::interrupted;
 use clap::{Parser, Subcommand};
 
 #[derive(Parser)]

@@ -9,7 +9,7 @@ use std::{
 
 use serde::Serialize;
 
-use anneal_tests::{Cluster, MemberProcess};
+use anneal_test_harness::{Cluster, MemberProcess};
 
 /// Maximum time to wait for a member's next memory report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use clap::ValueEnum;
 use serde::Serialize;
 
-use anneal_tests::SeededRng;
+use anneal_test_harness::SeededRng;
 
 /// Number of layers in `Shape::Layers`.
 const LAYERS: usize = 10;

@@ -2,7 +2,7 @@
 
 use std::{fs, time::Instant};
 
-use anneal_tests::beside_noisy_team;
+use anneal_test_harness::beside_noisy_team;
 use clap::Args;
 
 use super::{

@@ -11,7 +11,7 @@ use std::{
 use clap::{Args, builder::RangedU64ValueParser};
 use serde_json::Value;
 
-use anneal_tests::{Anneal, Build, Cluster, CommandOutput, Variables};
+use anneal_test_harness::{Anneal, Build, Cluster, CommandOutput, Variables};
 
 /// Minimum interval between polls. Each poll spawns a CLI process.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(5);

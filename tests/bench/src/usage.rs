@@ -2,7 +2,7 @@
 
 use std::{mem, thread, time::Duration};
 
-use anneal_tests::{Cluster, MemberProcess};
+use anneal_test_harness::{Cluster, MemberProcess};
 
 use super::{markdown::figure, stats::median, testbed::Testbed};
 

@@ -15,7 +15,7 @@ import workspace
 from beside import Tool, prepared, start_member
 from stacks import cli
 
-EXAMPLE = Path(__file__).resolve().parents[2] / "examples/linked/aws"
+EXAMPLE = Path(__file__).resolve().parents[3] / "examples/linked/aws"
 READERS = ("billing", "shop", "dns")
 CHANGE = ("network", "-var", "cidr=10.2.0.0/16")
 

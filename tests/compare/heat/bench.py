@@ -26,7 +26,7 @@ from counting_proxy import ApiCall, CountingProxy
 from keystone_member import keystone_member
 from keystoneauth1.exceptions import ClientException
 
-EXAMPLES = Path(__file__).parents[2] / "examples" / "openstack"
+EXAMPLES = Path(__file__).parents[3] / "examples" / "openstack"
 # A status request costs Heat far more CPU than Anneal, so more frequent polls would slow Heat down.
 POLL_SECONDS = 0.5
 TIMEOUT_SECONDS = 600

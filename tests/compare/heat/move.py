@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Moves live stacks from real Heat to Anneal and back, and checks that nothing is lost.
 
-    OS_CLOUD=NAME tests/heat/move.py --anneal target/debug/anneal [CASE...]
+    OS_CLOUD=NAME tests/compare/heat/move.py --anneal target/debug/anneal [CASE...]
 
 The cloud needs Heat with `enable_stack_abandon` and `enable_stack_adopt`, the image `tiny`, the
 flavor `m1.nano`, and the networks `public` and `private`. Use a project that nobody else uses,

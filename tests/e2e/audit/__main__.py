@@ -41,7 +41,7 @@ def executable(text: str) -> Path:
 
 
 def parse_arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="tests/audit", description=__doc__)
+    parser = argparse.ArgumentParser(prog="tests/e2e/audit", description=__doc__)
     parser.add_argument("--anneal", type=executable, required=True, help="the binary to audit")
     parser.add_argument("--provider", type=executable, required=True, help="terraform-provider-rehearsal")
     parser.add_argument("--seeds", type=seeds, default="1-6", help="for example 1-20,35 (default: %(default)s)")

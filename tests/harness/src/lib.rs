@@ -5,15 +5,12 @@
 //! a black box, and only starts, signals and queries it as an operator would.
 
 mod browser;
-pub mod chaos;
-pub mod checker;
 pub mod cloud;
 mod cluster;
 mod credentials;
 mod host_interfaces;
 pub mod hosts;
 mod interrupt;
-pub mod mutants;
 mod network;
 mod noisy_team;
 mod objects;
@@ -22,7 +19,6 @@ mod plugins;
 mod python;
 pub mod rng;
 mod small_disk;
-pub mod soak;
 mod wal;
 
 pub use anneal_test_support::{
@@ -40,5 +36,5 @@ pub use objects::Objects;
 pub use plugins::Plugins;
 pub use python::python;
 pub use rng::SeededRng;
-pub use small_disk::SmallDisk;
+pub use small_disk::{SmallDisk, copy_all};
 pub use wal::{Damage, Wal};

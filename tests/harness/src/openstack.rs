@@ -1,5 +1,5 @@
 //! A minimal OpenStack client for tests, benchmarks and chaos runs. Connects to the fake in
-//! `tests/openstack` or to a real cloud, and sends plain HTTP requests with no extra logic.
+//! `tests/fakes/openstack` or to a real cloud, and sends plain HTTP requests with no extra logic.
 //!
 //! This module does not depend on Anneal.
 

@@ -47,7 +47,7 @@ fn directory_size(directory: &Path) -> std::io::Result<u64> {
 }
 
 /// Copies the content of `from` into the existing directory `to`.
-pub(crate) fn copy_all(from: &Path, to: &Path) -> Result<(), String> {
+pub fn copy_all(from: &Path, to: &Path) -> Result<(), String> {
     let from = from.join(".");
     run_command(
         "cp",

@@ -20,7 +20,7 @@ import report
 from cargo import Test, UsageError, Workspace
 from tiers import Tiers, contains
 
-SETUP = Path(__file__).resolve().parents[2] / "scripts/setup.sh"
+SETUP = Path(__file__).resolve().parents[3] / "scripts/setup.sh"
 # Most tests wait for other processes, so more tests than cores run at a time.
 SLOTS_PER_CORE = 3
 SLOTS_PER_IDLE_CORE = 5

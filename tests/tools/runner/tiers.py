@@ -8,7 +8,7 @@ from cargo import Test, UsageError
 
 PATH = Path("tests/tiers.toml")
 # The only crate whose tests `make verify` runs.
-VERIFIED_CRATE = "tests/architecture"
+VERIFIED_CRATE = "tests/tools/architecture"
 
 # The names or name prefixes of integration tests, by crate.
 Selection = dict[str, list[str]]

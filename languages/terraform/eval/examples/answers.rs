@@ -1,4 +1,4 @@
-//! Evaluates expressions for `tests/hcl/expressions/compare.py`. Reads an expression from each line
+//! Evaluates expressions for `tests/compare/hcl/expressions/compare.py`. Reads an expression from each line
 //! of stdin and writes its result to stdout, both as JSON strings.
 
 #[path = "../tests/it/cases.rs"]

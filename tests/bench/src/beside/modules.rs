@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use anneal_tests::{Anneal, MemberProcess};
+use anneal_test_harness::{Anneal, MemberProcess};
 use clap::Args;
 
 use super::{OPERATIONS, peer_command, run_timed};

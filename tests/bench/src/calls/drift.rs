@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anneal_tests::checker::calls;
+use anneal_test_chaos::checker::calls;
 use clap::{Args, ValueEnum};
 
 use super::{STACK, TEMPLATE, simulated::CloudTestbed};

@@ -3,10 +3,12 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use anneal_tests::{
-    Plugins,
+use anneal_test_chaos::{
     chaos::content::{CloudConfig, CloudProtocol, Content, Item, template},
     checker::{Call, calls, duplicate_creates, out_of_order},
+};
+use anneal_test_harness::{
+    Plugins,
     cloud::{Behaviour, CloudProcess, Record},
 };
 use tokio::runtime::Handle;
@@ -39,11 +41,11 @@ impl CloudTestbed {
         serve_flags: &[&str],
         is_hosted: bool,
     ) -> Result<Self, String> {
-        let plugins = is_hosted.then(|| Plugins::with(anneal_tests::provider()));
+        let plugins = is_hosted.then(|| Plugins::with(anneal_test_harness::provider()));
         let plugins = plugins.transpose().map_err(|error| error.to_string())?;
         let variables = plugins.as_ref().map(Plugins::variables).unwrap_or_default();
         let testbed = Testbed::with_flags(variables, members, serve_flags)?;
-        let binary = anneal_tests::binary().with_file_name("cloud");
+        let binary = anneal_test_harness::binary().with_file_name("cloud");
         let cloud = CloudProcess::start(&binary, testbed.dir(), "127.0.0.1")?;
         Ok(Self {
             testbed,
@@ -178,7 +180,7 @@ fn content(objects: usize, version: u64, dialect: CloudProtocol) -> Content {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use anneal_tests::chaos::content::Patch;
+    use anneal_test_chaos::chaos::content::Patch;
 
     #[test]
     fn stack_is_valid_and_update_changes_every_tenth_object() {

@@ -16,7 +16,9 @@ use super::{
     super::testbed::is_interrupted,
     timings::{RunTimings, StepTiming},
 };
-use anneal_tests::openstack::{NETWORK, ObjectKind, OpenStack, PAGE, PORT, SERVER, SUBNET, VOLUME};
+use anneal_test_harness::openstack::{
+    NETWORK, ObjectKind, OpenStack, PAGE, PORT, SERVER, SUBNET, VOLUME,
+};
 
 /// Interval between list requests while waiting for objects to change status.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

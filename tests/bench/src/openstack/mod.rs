@@ -19,7 +19,7 @@ use super::{
     testbed::{ClusterFlags, Testbed, at_least_one},
 };
 use anneal_openstack_fake::ServiceType;
-use anneal_tests::openstack::OpenStack;
+use anneal_test_harness::openstack::OpenStack;
 use floor::FloorRun;
 use timings::{RunTimings, StepTiming};
 

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use anneal_tests::chaos::{
+use anneal_test_chaos::chaos::{
     Evidence, Failure, Report, ServerSpec, Settings, Stop, Total, check_evidence, run,
 };
 use clap::Parser;

@@ -5,10 +5,8 @@
 
 use std::{fs, path::PathBuf, process::ExitCode, time::Duration};
 
-use anneal_tests::{
-    interrupted,
-    soak::{SoakSettings, soak},
-};
+use anneal_test_chaos::soak::{SoakSettings, soak};
+use anneal_test_harness::interrupted;
 use clap::Parser;
 
 #[derive(Parser)]

@@ -13,10 +13,8 @@ use super::{
     shared::{STACKS, WRITERS, Writer},
     watch::{Watcher, follow},
 };
-use crate::{
-    ClusterConnector, SeededRng,
-    checker::{Recording, Scope},
-};
+use crate::checker::{Recording, Scope};
+use anneal_test_harness::{ClusterConnector, SeededRng};
 
 /// Call timeout, equal to the client library's default.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);

@@ -14,17 +14,14 @@ use super::{
     model::StackModel,
     record::{ClientAction, ClientOperation},
 };
-use crate::{
-    checker::{
-        AcknowledgedRevision, Change, End, Event, LocalRead, all_events, audit_deletions,
-        duplicate_creates, events_without_calls, fencing_violations, is_covered,
-        linear::{Budget, Entry, Linearizability, check, minimal_counterexample},
-        missing_history, non_monotonic_reads, out_of_order, raft_state_regressions,
-        records_between, revisions, stale_assignments, two_leaders, uncommitted_reads,
-        watch_violations,
-    },
-    cloud::Record,
+use crate::checker::{
+    AcknowledgedRevision, Change, End, Event, LocalRead, all_events, audit_deletions,
+    duplicate_creates, events_without_calls, fencing_violations, is_covered,
+    linear::{Budget, Entry, Linearizability, check, minimal_counterexample},
+    missing_history, non_monotonic_reads, out_of_order, raft_state_regressions, records_between,
+    revisions, stale_assignments, two_leaders, uncommitted_reads, watch_violations,
 };
+use anneal_test_harness::cloud::Record;
 
 /// Maximum number of findings reported per kind. Further findings are only counted.
 const MAX_FINDINGS: usize = 10;

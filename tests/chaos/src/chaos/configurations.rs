@@ -24,11 +24,11 @@ use super::{
     pacer::{Pacer, Quota},
     run::{HANG_GUARD, Run},
 };
-use crate::{
+use crate::checker::{
+    RecoveryPoint, StackObjects, diff_against_declared, duplicate_creates, group_inventory,
+};
+use anneal_test_harness::{
     SeededRng,
-    checker::{
-        RecoveryPoint, StackObjects, diff_against_declared, duplicate_creates, group_inventory,
-    },
     cloud::{Behaviour, CloudProcess, now_us},
 };
 

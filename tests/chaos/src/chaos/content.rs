@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::{SeededRng, checker::is_by_provider, cloud::Object};
+use crate::checker::is_by_provider;
+use anneal_test_harness::{SeededRng, cloud::Object};
 
 /// Fraction of objects to manage through the Terraform provider when it is available, in
 /// thousandths.

@@ -20,10 +20,8 @@ use super::{
     shared::STACKS,
     watch::listing,
 };
-use crate::{
-    checker::Restart,
-    cloud::{Object, Record, now_us},
-};
+use crate::checker::Restart;
+use anneal_test_harness::cloud::{Object, Record, now_us};
 
 /// The client name under which the harness records its own operations.
 const HARNESS_CLIENT: &str = "run";

@@ -14,10 +14,8 @@ use super::{
     history::WriteRecord,
     record::{ClientAction, ClientOperation},
 };
-use crate::{
-    checker::{Archive, Consent, LocalRead, Recording, Restart, Sample},
-    cloud::{Record, read_journal},
-};
+use crate::checker::{Archive, Consent, LocalRead, Recording, Restart, Sample};
+use anneal_test_harness::cloud::{Record, read_journal};
 
 /// File names in the directory of a saved run.
 const OPERATIONS: &str = "operations.jsonl";

@@ -22,7 +22,7 @@ use super::{
     run::{HANG_GUARD, Run},
     supervision::is_in_sync,
 };
-use crate::cloud::Record;
+use anneal_test_harness::cloud::Record;
 
 /// Time limit for creating or deleting a small stack while no faults are injected.
 const NEW_STACK_LIMIT: Duration = Duration::from_secs(60);

@@ -322,7 +322,8 @@ fn unique(mut contents: Vec<Option<Content>>) -> Vec<Option<Content>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{SeededRng, chaos::content::draw_content};
+    use crate::chaos::content::draw_content;
+    use anneal_test_harness::SeededRng;
 
     fn ok(stack_id: u64, revision: u64) -> Outcome {
         Outcome::Ok {

@@ -5,10 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_client::{Read, StackName, v1};
 
 use super::{content::Content, finish::lock, load::submit_once, run::Run, shared::STACKS};
-use crate::{
-    checker::{ObjectSpec, StackObjects, diff_against_declared, group_inventory},
-    cloud::{CallEffect, JournalEvent, Object, Record, now_us},
-};
+use crate::checker::{ObjectSpec, StackObjects, diff_against_declared, group_inventory};
+use anneal_test_harness::cloud::{CallEffect, JournalEvent, Object, Record, now_us};
 
 /// Maximum number of findings reported per kind. Further findings are only counted.
 const MAX_FINDINGS: usize = 10;

@@ -18,7 +18,7 @@ use super::{
     record::now_ns,
     run::Run,
 };
-use crate::cloud::now_us;
+use anneal_test_harness::cloud::now_us;
 
 /// The name of the large stack.
 pub(super) const LARGE: &str = "large";

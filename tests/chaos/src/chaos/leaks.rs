@@ -22,7 +22,7 @@ mod tests {
     use std::process::{Command, Stdio};
 
     use super::*;
-    use crate::{TEST_TIMEOUT, eventually};
+    use anneal_test_harness::{TEST_TIMEOUT, eventually};
 
     #[test]
     fn only_children_of_the_given_directory_are_found() {

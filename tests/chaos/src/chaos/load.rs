@@ -17,7 +17,7 @@ use super::{
     record::now_ns,
     settle::{MAX_UNSETTLED, Unsettled},
 };
-use crate::{ClusterConnector, SeededRng, cloud::now_us};
+use anneal_test_harness::{ClusterConnector, SeededRng, cloud::now_us};
 
 /// Request timeout, after which the outcome is unknown. Longer than any period without a leader.
 pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(12);

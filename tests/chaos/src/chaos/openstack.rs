@@ -1,5 +1,5 @@
 //! Adds stacks of OpenStack resources to a chaos run. They use either the fake OpenStack from
-//! `tests/openstack` or a real deployment.
+//! `tests/fakes/openstack` or a real deployment.
 //!
 //! The run's other stacks use a simpler simulated cloud, and the general checkers understand only
 //! that cloud. The OpenStack stacks therefore have their own namespace. At the end, their objects
@@ -18,7 +18,7 @@ use super::{
     pacer::{Pacer, Quota},
     run::{HANG_GUARD, Run},
 };
-use crate::{SeededRng, openstack::OpenStack};
+use anneal_test_harness::{SeededRng, openstack::OpenStack};
 
 /// The namespace of the OpenStack stacks.
 pub(super) const NAMESPACE: &str = "openstack";

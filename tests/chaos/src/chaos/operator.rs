@@ -5,10 +5,8 @@ use anneal_client::{
     v1::{self, resolve_request::Verdict},
 };
 
-use crate::{
-    checker::{Consent, ConsentScope, is_by_provider},
-    cloud::{CloudProcess, now_us},
-};
+use crate::checker::{Consent, ConsentScope, is_by_provider};
+use anneal_test_harness::cloud::{CloudProcess, now_us};
 
 /// Maximum number of actions that the API accepts in an approval.
 const MAX_APPROVED_ACTIONS: usize = 1_000;

@@ -11,7 +11,7 @@ use super::{
     record::lock_records,
     run::{HANG_GUARD, POLL_INTERVAL, Run},
 };
-use crate::cloud::{Fault, JournalEvent};
+use anneal_test_harness::cloud::{Fault, JournalEvent};
 
 /// Ratio of a reader's operation quota to a writer's. Readers send requests about five times as
 /// often as writers.

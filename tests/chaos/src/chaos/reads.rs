@@ -12,10 +12,8 @@ use super::{
         ClientAction, ClientOperation, SharedRecords, lock_records, now_ns, summarize, values,
     },
 };
-use crate::{
-    ClusterConnector, SeededRng,
-    checker::{LocalRead, Sample},
-};
+use crate::checker::{LocalRead, Sample};
+use anneal_test_harness::{ClusterConnector, SeededRng};
 
 /// Range of the pause between two reads, in milliseconds.
 const PAUSE_MS: (u64, u64) = (50, 400);

@@ -26,10 +26,10 @@ use super::{
     run::{HANG_GUARD, POLL_INTERVAL, Run},
     shared::STACKS,
 };
-use crate::{
-    checker::{diff_against_declared, effects_while_paused, group_inventory, wrongly_untracked},
-    cloud::{Behaviour, Object, now_us},
+use crate::checker::{
+    diff_against_declared, effects_while_paused, group_inventory, wrongly_untracked,
 };
+use anneal_test_harness::cloud::{Behaviour, Object, now_us};
 
 /// The desired content of each stack. `None` means that the stack should not exist.
 type DesiredStacks = BTreeMap<String, Option<Content>>;

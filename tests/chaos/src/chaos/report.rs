@@ -15,10 +15,8 @@ use super::{
     run::Run,
     times::{Recovery, Times},
 };
-use crate::{
-    checker::{Call, calls},
-    cloud::{Fault, JournalEvent, Record},
-};
+use crate::checker::{Call, calls};
+use anneal_test_harness::cloud::{Fault, JournalEvent, Record};
 
 /// Operation counts by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

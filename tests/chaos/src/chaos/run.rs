@@ -36,7 +36,7 @@ use super::{
     report::Report,
     stop::Stop,
 };
-use crate::{
+use anneal_test_harness::{
     Build, Cluster, Network, Plugins, SeededRng,
     cloud::{Behaviour, CloudProcess, now_us},
     cluster::ALL_VOTE,

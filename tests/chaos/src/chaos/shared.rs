@@ -22,7 +22,7 @@ use super::{
     record::{ClientAction, ClientOperation, SharedRecords, lock_records, now_ns, summarize},
     settle::{MAX_UNSETTLED, Unsettled},
 };
-use crate::{ClusterConnector, SeededRng};
+use anneal_test_harness::{ClusterConnector, SeededRng};
 
 /// Names of the stacks that have several writers.
 pub(super) const STACKS: [&str; 2] = ["m0", "m1"];

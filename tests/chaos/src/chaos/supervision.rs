@@ -13,10 +13,8 @@ use super::{
     progress::SLOW_POLL_INTERVAL,
     run::{HANG_GUARD, Run},
 };
-use crate::{
-    checker::{Consent, ConsentScope},
-    cloud::now_us,
-};
+use crate::checker::{Consent, ConsentScope};
+use anneal_test_harness::cloud::now_us;
 
 /// Returns whether a stack needs no more actions. The status alone is not enough: a stack whose
 /// drift repair waits for approval is `converged`, although its objects differ from the template.

@@ -18,10 +18,8 @@ use tokio::time::{sleep, timeout};
 use tonic::{Code, transport::Channel};
 
 use super::pacer::Quota;
-use crate::{
-    ClusterConnector, SeededRng,
-    checker::{End, Event, EventPosition, Recording, Scope, Start, WatchMessage},
-};
+use crate::checker::{End, Event, EventPosition, Recording, Scope, Start, WatchMessage};
+use anneal_test_harness::{ClusterConnector, SeededRng};
 
 /// Idle timeout of a stream. Members send a message every two seconds, so a longer silence means
 /// that the member is frozen or cut off.

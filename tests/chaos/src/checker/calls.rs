@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cloud::{CallEffect, Fault, JournalEvent, Operation, Record};
+use anneal_test_harness::cloud::{CallEffect, Fault, JournalEvent, Operation, Record};
 
 /// A call to the cloud, assembled from its journal records.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{Call, Event, calls, is_by_provider};
-use crate::cloud::{CallEffect, Fault, Operation, Record};
+use anneal_test_harness::cloud::{CallEffect, Fault, Operation, Record};
 
 /// Permission to delete objects of a stack, given by a client request such as an update or an
 /// approval. The permission expires when the stack next converges.

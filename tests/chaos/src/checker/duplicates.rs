@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Call, RecoveryPoint, calls, is_by_provider};
-use crate::cloud::{CallEffect, JournalEvent, Record};
+use anneal_test_harness::cloud::{CallEffect, JournalEvent, Record};
 
 #[derive(Default)]
 struct Instance<'a> {

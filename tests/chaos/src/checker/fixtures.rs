@@ -1,6 +1,6 @@
 //! Builds journals for the checkers' tests.
 
-use crate::cloud::{Body, CallEffect, JournalEvent, Operation, Record};
+use anneal_test_harness::cloud::{Body, CallEffect, JournalEvent, Operation, Record};
 
 /// A builder for a synthetic journal.
 #[derive(Default)]

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cloud::Object;
+use anneal_test_harness::cloud::Object;
 
 /// An object's value and dependencies, either declared or observed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,7 +94,7 @@ pub fn diff_against_declared(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cloud::Body;
+    use anneal_test_harness::cloud::Body;
 
     fn object(id: &str, name: &str, value: u64, refs: &[(&str, u64)]) -> Object {
         Object {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_client::codes::DELETED_BEFORE_REPLACEMENT;
 
 use super::{Event, RecoveryPoint, calls, is_by_provider};
-use crate::cloud::{Body, CallEffect, JournalEvent, Record};
+use anneal_test_harness::cloud::{Body, CallEffect, JournalEvent, Record};
 
 /// Reports effects that violate dependency order. A dangling reference is allowed in these cases:
 ///
@@ -107,10 +107,8 @@ pub fn out_of_order<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        checker::fixtures::{JournalBuilder, body, created},
-        cloud::Operation,
-    };
+    use crate::checker::fixtures::{JournalBuilder, body, created};
+    use anneal_test_harness::cloud::Operation;
 
     fn find_violations<'a>(
         journal: &[Record],

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Event, calls, is_by_provider};
-use crate::cloud::{CallEffect, Record};
+use anneal_test_harness::cloud::{CallEffect, Record};
 
 /// Reports `created` and `updated` events for which the cloud's journal shows no matching call.
 ///

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Call, calls, is_by_provider};
-use crate::cloud::{CallEffect, JournalEvent, Object, Record};
+use anneal_test_harness::cloud::{CallEffect, JournalEvent, Object, Record};
 
 /// Returns the journal records of the calls that arrived in `from_us..to_us`, even if a call took
 /// effect later. Also includes the changes made outside Anneal in that interval.

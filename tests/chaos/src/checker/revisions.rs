@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use super::calls;
-use crate::cloud::{CallEffect, JournalEvent, Record};
+use anneal_test_harness::cloud::{CallEffect, JournalEvent, Record};
 
 /// A change to a stack, as observed by clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,10 +103,8 @@ pub fn stale_assignments(journal: &[Record], changes: &[Change]) -> Vec<String> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        checker::fixtures::JournalBuilder,
-        cloud::{Body, Operation},
-    };
+    use crate::checker::fixtures::JournalBuilder;
+    use anneal_test_harness::cloud::{Body, Operation};
 
     fn journal_with_create(token: u64, value: u64) -> Vec<Record> {
         let body = Body {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{Call, calls};
-use crate::cloud::{CallEffect, JournalEvent, Record};
+use anneal_test_harness::cloud::{CallEffect, JournalEvent, Record};
 
 /// Reports calls that the cloud accepted although an earlier call for the same instance had a
 /// larger fencing token. Covers all calls that requested fencing, including reads.
@@ -40,7 +40,8 @@ pub fn fencing_violations(journal: &[Record]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{checker::fixtures::JournalBuilder, cloud::Operation};
+    use crate::checker::fixtures::JournalBuilder;
+    use anneal_test_harness::cloud::Operation;
 
     #[test]
     fn smaller_token_after_larger_is_reported_unless_rejected() {

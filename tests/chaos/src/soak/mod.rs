@@ -17,7 +17,7 @@ use std::{
 
 use serde::Serialize;
 
-use crate::Cluster;
+use anneal_test_harness::Cluster;
 use usage::{UsageSample, sample_usage};
 
 /// Interval between resource usage samples.

@@ -4,7 +4,7 @@ use std::{fmt, fs, io, path::Path};
 
 use serde::Serialize;
 
-use crate::MemberProcess;
+use anneal_test_harness::MemberProcess;
 
 /// A sample of a member's resource usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]

@@ -2,7 +2,7 @@
 """Compares the evaluator with `tofu console` on generated expressions.
 
     cargo build --release -p anneal-tf-eval --example answers
-    tests/hcl/expressions/compare.py --anneal target/release/examples/answers --cases 100000
+    tests/compare/hcl/expressions/compare.py --anneal target/release/examples/answers --cases 100000
 
 Exits with 1 if an answer differs, unless the difference is known. Cases on which tofu panics
 have no reference answer, and are counted separately. `--record` rewrites the subset that the tests

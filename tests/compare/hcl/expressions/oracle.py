@@ -13,7 +13,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-DATA = Path(__file__).resolve().parents[3] / "languages/terraform/eval/tests/data"
+DATA = Path(__file__).resolve().parents[4] / "languages/terraform/eval/tests/data"
 SEPARATOR = "7310.0137"
 PLACEHOLDERS = {
     "(known after apply)": "<?>",

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anneal_tests::{
+use anneal_test_harness::{
     cloud::{Behaviour, Object, Record, read_journal, serve},
     http_client,
 };

@@ -13,7 +13,7 @@ use std::{
     thread,
 };
 
-use anneal_tests::{
+use anneal_test_harness::{
     Anneal, Credentials, Variables,
     hosts::{Host, HostGroup, Image},
 };

@@ -1,4 +1,4 @@
-//! Delays the test provider's requests to the cloud. `tests/terraform/src/gate.rs` is the client.
+//! Delays the test provider's requests to the cloud. `tests/fakes/provider/src/gate.rs` is the client.
 
 use std::{
     io::{self, BufRead as _, BufReader, ErrorKind, Write as _},
@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anneal_tests::{TEST_TIMEOUT, eventually};
+use anneal_test_harness::{TEST_TIMEOUT, eventually};
 use serde::Deserialize;
 
 use crate::cloud::IMAGES;

@@ -17,7 +17,7 @@ mod outcome;
 mod parallel;
 mod registry;
 mod repository;
-#[path = "../../../providers/terraform/plugins/tests/it/signing/mod.rs"]
+#[path = "../../../../providers/terraform/plugins/tests/it/signing/mod.rs"]
 mod signing;
 mod team;
 mod usage;

@@ -7,7 +7,7 @@ use std::{
 };
 
 use anneal_test_fleet::bench::{self, Flags};
-use anneal_tests::hosts::run_init;
+use anneal_test_harness::hosts::run_init;
 use clap::Parser;
 
 #[derive(Parser)]

@@ -10,7 +10,7 @@ use std::{
     sync::{Mutex, MutexGuard},
 };
 
-use anneal_tests::{SeededRng, cloud::Object};
+use anneal_test_harness::{SeededRng, cloud::Object};
 
 use self::root::Values;
 pub use self::root::{Edit, Root};

@@ -6,7 +6,7 @@ use std::{
     process::Command,
 };
 
-use anneal_tests::hosts::Host;
+use anneal_test_harness::hosts::Host;
 use rustix::process::Pid;
 
 use crate::job::TOKEN_PREFIX;

@@ -162,7 +162,7 @@ pub struct Journal {
 }
 
 /// Returns the wall time in microseconds since the Unix epoch.
-pub(crate) fn now_us() -> u64 {
+pub fn now_us() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     u64::try_from(since.unwrap_or_default().as_micros()).unwrap_or(u64::MAX)
 }

@@ -11,7 +11,7 @@ mod serve;
 mod world;
 
 pub use behaviour::{Behaviour, Fault};
-pub(crate) use journal::now_us;
+pub use journal::now_us;
 pub use journal::{Body, CallEffect, Journal, JournalEvent, Operation, Record, read_journal};
 pub use process::CloudProcess;
 pub use serve::{serve, serve_in_background};

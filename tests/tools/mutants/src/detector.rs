@@ -335,6 +335,6 @@ mod tests {
         let (succeeded, ..) = run_with_timeout(command, timeout)
             .await
             .expect("failed to start `sh`");
-        assert!(!succeeded && start.elapsed() < crate::TEST_TIMEOUT);
+        assert!(!succeeded && start.elapsed() < anneal_test_support::TEST_TIMEOUT);
     }
 }

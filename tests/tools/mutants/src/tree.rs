@@ -14,7 +14,7 @@ pub(super) const TREE: &str = "tree";
 /// Returns the root of the workspace that contains this crate.
 pub fn workspace() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent().unwrap_or(here).to_owned()
+    here.ancestors().nth(3).unwrap_or(here).to_owned()
 }
 
 /// Synchronizes `to` with `from`. Copies tracked files and untracked files that are not ignored,

@@ -1,5 +1,5 @@
 //! Evaluates generated test expressions, and formats the results as
-//! `tests/hcl/expressions/oracle.py` does, so that they can be compared with OpenTofu's.
+//! `tests/compare/hcl/expressions/oracle.py` does, so that they can be compared with OpenTofu's.
 
 use std::collections::BTreeMap;
 

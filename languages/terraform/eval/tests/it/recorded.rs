@@ -21,7 +21,7 @@ fn replay(recorded: &str, minimum: usize) {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
-/// Regenerate `generated.jsonl` with `tests/hcl/expressions/compare.py --cases 2500 --record`.
+/// Regenerate `generated.jsonl` with `tests/compare/hcl/expressions/compare.py --cases 2500 --record`.
 #[test]
 fn generated_expressions_agree_with_tofu() {
     replay(include_str!("../data/generated.jsonl"), 2_000);

@@ -1,6 +1,6 @@
 //! Shared test helpers: a cloud, call contexts, and wrappers for the provider operations.
 //!
-//! Tests use the fake cloud from `tests/openstack`, unless `ANNEAL_TEST_CLOUD` names an entry in
+//! Tests use the fake cloud from `tests/fakes/openstack`, unless `ANNEAL_TEST_CLOUD` names an entry in
 //! `clouds.yaml`.
 
 mod resource;

@@ -11,7 +11,7 @@ use super::{
     super::run::{POLL_INTERVAL, Run},
     Failure, FaultEvidence, FaultKind, Requirement,
 };
-use crate::Build;
+use anneal_test_harness::Build;
 
 /// Time limit for a new feature level to take effect.
 const RAISE_LEVEL_TIMEOUT: Duration = Duration::from_secs(30);

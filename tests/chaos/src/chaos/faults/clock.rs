@@ -6,7 +6,7 @@ use std::time::Duration;
 use anneal_client::{Read, RequestId, StackName, Submission};
 
 use super::{super::run::Run, Failure, FaultEvidence, FaultKind, Requirement};
-use crate::cloud::now_us;
+use anneal_test_harness::cloud::now_us;
 
 /// A template without resources, so that the stack needs no engine.
 const EMPTY: &str = "heat_template_version: 2021-04-16\nresources: {}\n";

@@ -13,7 +13,7 @@ use super::{
     super::run::{POLL_INTERVAL, Run},
     Failure, FaultEvidence, FaultKind, Requirement,
 };
-use crate::small_disk::copy_all;
+use anneal_test_harness::copy_all;
 
 /// Number of log entries to wait for after copying a member's data directory. Restoring the copy
 /// then loses these acknowledged entries.

@@ -9,7 +9,7 @@ use super::{
     super::run::{POLL_INTERVAL, Run},
     Failure, FaultEvidence, FaultKind, Requirement,
 };
-use crate::Credentials;
+use anneal_test_harness::Credentials;
 
 /// Time limit for all members to load new credentials.
 const RELOAD_LIMIT: Duration = Duration::from_secs(60);

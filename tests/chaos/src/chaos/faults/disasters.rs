@@ -14,7 +14,8 @@ use super::{
     },
     Failure, FaultEvidence, FaultKind, Requirement,
 };
-use crate::{checker::RecoveryPoint, cloud::now_us};
+use crate::checker::RecoveryPoint;
+use anneal_test_harness::cloud::now_us;
 
 /// Number of consecutive polls that must find no provider call in progress.
 const IDLE_POLLS: u32 = 3;

@@ -9,7 +9,7 @@ use super::{
     super::run::{POLL_INTERVAL, Run},
     Failure, FaultEvidence, FaultKind, Requirement,
 };
-use crate::{Damage, SmallDisk, Wal};
+use anneal_test_harness::{Damage, SmallDisk, Wal};
 
 /// The failpoint that simulates slow and hung disks.
 const FLUSH: &str = "log_before_flush";

@@ -22,7 +22,7 @@ use super::{
     },
     Failure, FaultEvidence, FaultKind, Requirement,
 };
-use crate::cloud::{CallEffect, JournalEvent};
+use anneal_test_harness::cloud::{CallEffect, JournalEvent};
 
 /// Name prefix of the stacks that this module's faults create. See `Witness`.
 pub(super) const WITNESS_PREFIX: &str = "witness-";

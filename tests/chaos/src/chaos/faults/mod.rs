@@ -25,7 +25,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{failure::Failure, run::Run};
-use crate::{SeededRng, cloud::now_us};
+use anneal_test_harness::{SeededRng, cloud::now_us};
 use builds::{DOWNGRADE, RAISE_LEVEL, TOO_OLD, UPGRADE};
 use kind::FaultEvidence;
 

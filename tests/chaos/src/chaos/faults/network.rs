@@ -220,7 +220,7 @@ impl Run {
         Ok(())
     }
 
-    fn network(&self) -> Result<&crate::Network, Failure> {
+    fn network(&self) -> Result<&anneal_test_harness::Network, Failure> {
         let network = self.cluster.network();
         Ok(network.ok_or("this run has no isolated network")?)
     }

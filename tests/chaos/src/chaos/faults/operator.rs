@@ -10,7 +10,7 @@ use super::{
     super::run::{HANG_GUARD, POLL_INTERVAL, Run},
     Failure, FaultEvidence, FaultKind, Requirement,
 };
-use crate::CommandOutput;
+use anneal_test_harness::CommandOutput;
 
 /// Name of the fault that grows a single-member cluster to three voters.
 pub(in crate::chaos) const GROW_AND_SHRINK: &str = "grow_and_shrink";

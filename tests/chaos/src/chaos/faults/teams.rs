@@ -3,7 +3,7 @@
 use tokio::task::spawn_blocking;
 
 use super::{super::run::Run, Failure, FaultEvidence, FaultKind, Requirement};
-use crate::{Noise, beside_noisy_team};
+use anneal_test_harness::{Noise, beside_noisy_team};
 
 pub(super) fn kinds() -> Vec<FaultKind> {
     vec![FaultKind::new(

@@ -246,7 +246,7 @@ impl InterruptedAction {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cloud::Operation;
+    use anneal_test_harness::cloud::Operation;
 
     fn call(name: &str, token: u64, in_ms: u64) -> Call {
         Call {

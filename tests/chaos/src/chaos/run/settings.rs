@@ -4,12 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::{CHECKPOINT_ENTRIES, HANG_GUARD, KEEP_ENTRIES, SLACK_MS};
-use crate::Build;
 use crate::chaos::failure::Failure;
 use crate::chaos::faults::{
     FaultKind, GROWN_VOTERS, PlannedFault, Requirement, all, grown_first, plan, rolling,
 };
 use crate::chaos::openstack::ServerSpec;
+use anneal_test_harness::Build;
 
 /// The configuration of a run.
 #[derive(Clone, Debug)]

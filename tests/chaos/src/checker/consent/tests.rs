@@ -2,10 +2,8 @@
 //! deletion.
 
 use super::*;
-use crate::{
-    checker::fixtures::{JournalBuilder, created},
-    cloud::JournalEvent,
-};
+use crate::checker::fixtures::{JournalBuilder, created};
+use anneal_test_harness::cloud::JournalEvent;
 
 /// Returns a journal in which `o1` is created with fencing token 5 and deleted with token 20. The
 /// delete call arrives at time 4 µs.

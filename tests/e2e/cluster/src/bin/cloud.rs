@@ -35,7 +35,7 @@ async fn main() -> ExitCode {
         Ok(address) => println!("http://{address}"),
         Err(error) => eprintln!("cloud: {error}"),
     }
-    if let Err(error) = anneal_tests::cloud::serve(listener, &flags.journal).await {
+    if let Err(error) = anneal_test_harness::cloud::serve(listener, &flags.journal).await {
         eprintln!("cloud: {error}");
         return ExitCode::from(2);
     }

@@ -2,7 +2,9 @@
 
 use std::{ffi::OsString, io, process::Command};
 
-use anneal_tests::hosts::{Fault, Programs, rolling_restart, run_chaos, run_init, run_script};
+use anneal_test_harness::hosts::{
+    Fault, Programs, rolling_restart, run_chaos, run_init, run_script,
+};
 use clap::{Parser, ValueEnum as _};
 
 #[derive(Parser)]

@@ -7,8 +7,8 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
+use anneal_test_harness::{Anneal, Cluster, TEST_TIMEOUT, binary, eventually, skip};
 use anneal_test_support::write_executable;
-use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, binary, eventually, skip};
 use rustix::process::geteuid;
 use tempfile::TempDir;
 

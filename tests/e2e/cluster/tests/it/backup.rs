@@ -7,7 +7,7 @@ use std::{
     path::Path,
 };
 
-use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use serde_json::Value;
 
 /// Returns a template with a file resource in `objects_dir` for each name.

@@ -44,7 +44,7 @@ fn dependency_features_match_the_workspace() {
     assert!(
         missing.is_empty(),
         "`make test CRATE=…` would recompile these crates with other features. Add the dependency \
-         that enables the features to tests/features/Cargo.toml: {missing:#?}"
+         that enables the features to tests/tools/features/Cargo.toml: {missing:#?}"
     );
 }
 

@@ -61,7 +61,10 @@ fn setup_without_apt_lists_what_is_missing() {
         symlink("/bin/true", path.path().join(present)).unwrap();
     }
     let output = Command::new("/bin/bash")
-        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/setup.sh"))
+        .arg(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../../scripts/setup.sh"
+        ))
         .args(["git", "protobuf-compiler"])
         .env_clear()
         .env("PATH", path.path())
@@ -94,7 +97,10 @@ fn setup_requires_a_current_node_js() {
             anneal_test_support::write_executable(path.path().join("node"), &script);
         }
         let output = Command::new("/bin/bash")
-            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/setup.sh"))
+            .arg(concat!(
+                env!("CARGO_MANIFEST_DIR"),
+                "/../../../scripts/setup.sh"
+            ))
             .arg("--node")
             .env_clear()
             .env("PATH", path.path())

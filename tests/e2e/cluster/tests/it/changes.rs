@@ -2,7 +2,7 @@
 
 use std::{fs, thread};
 
-use anneal_tests::{Cluster, Objects, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Cluster, Objects, TEST_TIMEOUT, eventually};
 use serde_json::Value;
 
 fn start() -> (Cluster, Objects) {

@@ -4,13 +4,15 @@
 use std::{collections::BTreeSet, path::Path};
 
 use anneal_client::{Client, Read, ResourceName, StackName, Submission, SubmitOptions, v1};
-use anneal_tests::{
-    Cluster, TEST_TIMEOUT,
+use anneal_test_chaos::{
     chaos::{
         Intervention, Operator, Situation,
         content::{CloudConfig, CloudProtocol, Content, Item, template},
     },
     checker::{audit_deletions, group_inventory},
+};
+use anneal_test_harness::{
+    Cluster, TEST_TIMEOUT,
     cloud::{Behaviour, CloudProcess},
     eventually_async,
 };
@@ -161,7 +163,8 @@ async fn ambiguous_adoption_is_resolved_by_importing_a_candidate() {
     let fixture = Fixture::start();
     let body = json!({ "stack": STACK, "name": RESOURCE, "value": 1 });
     for tag in ["first", "second"] {
-        let request = anneal_tests::http_client().post(format!("{}/objects", fixture.cloud.url()));
+        let request =
+            anneal_test_harness::http_client().post(format!("{}/objects", fixture.cloud.url()));
         let request = request.header("x-instance", tag).body(body.to_string());
         request.send().await.unwrap().error_for_status().unwrap();
     }

@@ -4,10 +4,8 @@
 
 use std::{path::Path, time::Duration};
 
-use anneal_tests::{
-    chaos::{Report, Settings, Stop, run},
-    provider, repetitions, skip,
-};
+use anneal_test_chaos::chaos::{Report, Settings, Stop, run};
+use anneal_test_harness::{provider, repetitions, skip};
 use rustix::process::geteuid;
 use tokio::sync::Semaphore;
 

@@ -5,9 +5,9 @@ use std::{fs, path::Path};
 
 use anneal_client::{StackName, v1};
 use anneal_openstack_fake::ServiceType;
-use anneal_tests::{
+use anneal_test_chaos::chaos::content::{CloudConfig, CloudProtocol, Content, Item, template};
+use anneal_test_harness::{
     Anneal, Cluster, Plugins, TEST_TIMEOUT,
-    chaos::content::{CloudConfig, CloudProtocol, Content, Item, template},
     cloud::{CallEffect, CloudProcess, JournalEvent},
     eventually, eventually_async,
     openstack::OpenStack,

@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::Output};
 
-use anneal_tests::{TEST_TIMEOUT, binary, eventually, script, write_executable};
+use anneal_test_harness::{TEST_TIMEOUT, binary, eventually, script, write_executable};
 use tempfile::TempDir;
 
 /// The demo must be short enough to read.

@@ -3,7 +3,7 @@
 //! posts the results to signal URLs. The tests do this in place of the agent.
 
 use anneal_openstack_fake::ServiceType;
-use anneal_tests::{Cluster, eventually_async, openstack::OpenStack};
+use anneal_test_harness::{Cluster, eventually_async, openstack::OpenStack};
 use reqwest::{Client, Method};
 use serde_json::{Value, json};
 
@@ -23,7 +23,7 @@ impl World {
         Self {
             cluster: Cluster::start_with(cloud.variables.clone(), 1, &[]),
             cloud,
-            client: anneal_tests::http_client(),
+            client: anneal_test_harness::http_client(),
         }
     }
 

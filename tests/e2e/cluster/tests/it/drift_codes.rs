@@ -1,6 +1,6 @@
 //! Tests the error codes of resources that a drift check cannot read.
 
-use anneal_tests::Cluster;
+use anneal_test_harness::Cluster;
 use serde_json::{Value, json};
 
 use crate::ignore_changes::up;

@@ -4,7 +4,7 @@ mod unreported;
 
 use std::{fs, path::Path};
 
-use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use crate::rest_service::{RestService, write_template};

@@ -10,8 +10,8 @@ use std::{
 };
 
 use anneal_client::{Read, StackName};
+use anneal_test_harness::{Cluster, Daemon, Objects, TEST_TIMEOUT, Variables, eventually};
 use anneal_test_support::isolated_command;
-use anneal_tests::{Cluster, Daemon, Objects, TEST_TIMEOUT, Variables, eventually};
 use serde_json::{Map, json};
 
 /// Depth and width of the stack, large enough that every member has actions in flight when a member

@@ -5,7 +5,7 @@
 
 use std::{os::unix::process::ExitStatusExt, path::Path, process::Stdio, time::Duration};
 
-use anneal_tests::{
+use anneal_test_harness::{
     Anneal, Damage, Launch, MemberProcess, TEST_TIMEOUT, Wal, eventually, failpoints, poll,
 };
 use rustix::process::Signal;

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anneal_tests::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually, failpoints};
+use anneal_test_harness::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually, failpoints};
 use tempfile::TempDir;
 
 /// Failpoints in the Raft task, the log writer, the apply loop and the row writer.

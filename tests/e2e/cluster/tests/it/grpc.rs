@@ -8,10 +8,10 @@ use std::{
     process::{Command, Stdio},
 };
 
+use anneal_test_harness::{Cluster, TEST_TIMEOUT, binary};
 use anneal_test_support::skip;
-use anneal_tests::{Cluster, TEST_TIMEOUT, binary};
 
-const GUIDE: &str = include_str!("../../../docs/guides/grpc-api.md");
+const GUIDE: &str = include_str!("../../../../../docs/guides/grpc-api.md");
 const GUIDE_ADDRESS: &str = "127.0.0.1:7400";
 const TEMPLATE: &str = "heat_template_version: 2021-04-16
 resources:
@@ -19,7 +19,7 @@ resources:
 ";
 
 fn repository() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
 }
 
 #[test]

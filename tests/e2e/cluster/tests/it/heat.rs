@@ -8,11 +8,11 @@ use std::{
 };
 
 use anneal_openstack_fake::FakeOpenStack;
-use anneal_tests::{Cluster, binary, python};
+use anneal_test_harness::{Cluster, binary, python};
 
 fn fixture_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("heat")
+        .join("../../compare/heat")
         .join(name)
 }
 

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path, process::Command};
 
-use anneal_tests::{
+use anneal_test_harness::{
     Anneal, Build, Launch, MemberProcess, TEST_TIMEOUT, binary, eventually, skip, write_executable,
 };
 use serde_json::Value;

@@ -3,7 +3,7 @@
 
 use std::{fs, os::unix::fs::symlink, path::Path};
 
-use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use crate::rest_service::{Hold, RestService, template, write_template};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use anneal_tests::Cluster;
+use anneal_test_harness::Cluster;
 use serde_json::{Value, json};
 
 use crate::rest_service::{RestService, write_template};

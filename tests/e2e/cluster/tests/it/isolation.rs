@@ -6,7 +6,7 @@ use anneal_client::{
     Client, Error, RequestId, StackName, Submission, Text, chunks,
     v1::{self, stacks_client::StacksClient, text_part::Kind},
 };
-use anneal_tests::{Anneal, Cluster, MemberProcess, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Anneal, Cluster, MemberProcess, TEST_TIMEOUT, eventually};
 use futures_util::{StreamExt as _, stream};
 use rustix::process::Signal;
 use serde_json::{Map, json};

@@ -1,5 +1,5 @@
 //! Tests for OpenStack users who authenticate with a Keystone token, as they do with Heat. The
-//! cloud is the fake from `tests/openstack`.
+//! cloud is the fake from `tests/fakes/openstack`.
 
 mod admin;
 mod snapshots;
@@ -8,7 +8,7 @@ mod tenants;
 use std::fs;
 
 use anneal_openstack_fake::FakeOpenStack;
-use anneal_tests::{Cluster, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Cluster, TEST_TIMEOUT, eventually};
 use reqwest::{Client, Method, StatusCode};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
@@ -45,7 +45,7 @@ impl KeystoneUser {
     }
 
     async fn token(cloud: &FakeOpenStack, name: &str) -> (Client, String, String) {
-        let http = anneal_tests::http_client();
+        let http = anneal_test_harness::http_client();
         let domain = json!({ "id": "default" });
         let user = json!({ "name": name, "domain": domain, "password": "secret" });
         let body = json!({ "auth": {

@@ -3,7 +3,7 @@
 use std::{io::Read as _, net::TcpStream, path::Path, time::Instant};
 
 use anneal_client::{Client, Error, StackName, Submission};
-use anneal_tests::{Anneal, Cluster, Launch, MemberProcess, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Anneal, Cluster, Launch, MemberProcess, TEST_TIMEOUT, eventually};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tempfile::TempDir;
 

@@ -7,7 +7,7 @@ use std::{
     process::Stdio,
 };
 
-use anneal_tests::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 

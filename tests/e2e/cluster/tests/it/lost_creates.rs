@@ -1,6 +1,6 @@
 //! Tests that a create with an unknown outcome neither duplicates nor leaks its object.
 
-use anneal_tests::{Cluster, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Cluster, TEST_TIMEOUT, eventually};
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 

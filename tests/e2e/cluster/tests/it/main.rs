@@ -28,7 +28,6 @@ mod logs;
 mod lost_creates;
 mod make_test;
 mod members;
-mod mutants;
 mod nested;
 mod openstack;
 mod read_only;

@@ -8,7 +8,7 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
-use anneal_tests::{TEST_TIMEOUT, eventually};
+use anneal_test_harness::{TEST_TIMEOUT, eventually};
 use tempfile::TempDir;
 
 const CRATES: [(&str, &str); 5] = [
@@ -16,7 +16,7 @@ const CRATES: [(&str, &str); 5] = [
     ("node", "failing"),
     ("template", "pure"),
     ("tests", "aborting"),
-    ("tests/architecture", "rules"),
+    ("tests/tools/architecture", "rules"),
 ];
 
 const TIERS: &str = "
@@ -28,7 +28,7 @@ groups = [{ name = 'slow tests', tests = { tests = ['*'] } }]
 
 const SOURCES: [(&str, &str); 8] = [
     ("tests/tiers.toml", TIERS),
-    ("tests/architecture/src/lib.rs", ""),
+    ("tests/tools/architecture/src/lib.rs", ""),
     ("features/src/main.rs", "fn main() {}"),
     (
         "node/src/lib.rs",
@@ -68,7 +68,9 @@ To rerun the failed tests:
 ";
 
 fn script(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../..")
+        .join(name)
 }
 
 struct Workspace(TempDir);
@@ -113,7 +115,7 @@ impl Workspace {
     /// errors (code 2), checks stderr instead.
     #[track_caller]
     fn assert_run(&self, arguments: &[&str], code: i32, ending: &str) -> String {
-        let runner = script("tests/runner");
+        let runner = script("tests/tools/runner");
         let output = self.run(
             "python3",
             &[&["-B", runner.to_str().unwrap()], arguments].concat(),
@@ -176,7 +178,7 @@ fn crate_and_filter_select_tests() {
 fn selection_that_matches_nothing_is_an_error() {
     let workspace = Workspace::new();
     let crates =
-        "error: unknown crate 'nod'; choose one of: node template tests tests/architecture\n";
+        "error: unknown crate 'nod'; choose one of: node template tests tests/tools/architecture\n";
     workspace.assert_run(&["all", "--crates=nod"], 2, crates);
     let tests = "error: no test name contains 'typo'\n";
     workspace.assert_run(&["all", "--only=typo"], 2, tests);
@@ -206,7 +208,7 @@ fn tiers_that_would_drop_tests_are_rejected() {
 #[test]
 fn test_that_cannot_run_is_reported_as_skipped() {
     let workspace = Workspace::new();
-    let helper = include_str!("../../support/src/skip.rs");
+    let helper = include_str!("../../../../support/src/skip.rs");
     let test = "#[test] fn mounts() { skip(\"needs root\") }";
     workspace.write("template/src/lib.rs", &format!("{helper}{test}"));
     let ending = "Skipped:\n  template mounts: needs root\n\n0 passed, 0 failed, 1 skipped\n";
@@ -220,7 +222,7 @@ fn test_that_cannot_run_is_reported_as_skipped() {
 #[test]
 fn long_tier_repeats_the_listed_tests_and_no_test_may_be_missing_from_the_list() {
     let workspace = Workspace::new();
-    let helper = include_str!("../../support/src/repetitions.rs");
+    let helper = include_str!("../../../../support/src/repetitions.rs");
     let tests = "#[test] fn listed() { assert_eq!(repetitions(1, 9), 9) }\n\
                  #[test] fn unlisted() { repetitions(1, 9); }";
     workspace.write("template/src/lib.rs", &format!("{helper}{tests}"));
@@ -241,9 +243,9 @@ fn long_tier_repeats_the_listed_tests_and_no_test_may_be_missing_from_the_list()
 #[test]
 fn crate_that_only_make_verify_runs_is_not_built() {
     let workspace = Workspace::new();
-    let group = "groups = [{ name = 'rules', target = 'verify', tests = { 'tests/architecture' = ['*'] } }, ";
+    let group = "groups = [{ name = 'rules', target = 'verify', tests = { 'tests/tools/architecture' = ['*'] } }, ";
     workspace.write("tests/tiers.toml", &TIERS.replace("groups = [", group));
-    workspace.write("tests/architecture/src/lib.rs", "does not compile");
+    workspace.write("tests/tools/architecture/src/lib.rs", "does not compile");
     workspace.assert_run(&["test", "--only=holds"], 0, "\n2 passed, 0 failed\n");
 }
 

@@ -1,6 +1,6 @@
 //! Tests for cluster membership changes through the CLI.
 
-use anneal_tests::{Cluster, Launch, MemberProcess, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Cluster, Launch, MemberProcess, TEST_TIMEOUT, eventually};
 use serde_json::Value;
 
 fn roles(cluster: &Cluster) -> Vec<(u64, String)> {

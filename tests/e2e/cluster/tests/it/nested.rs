@@ -3,7 +3,7 @@
 
 use std::{fs, path::Path};
 
-use anneal_tests::{Cluster, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Cluster, TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

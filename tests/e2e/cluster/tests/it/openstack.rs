@@ -1,7 +1,7 @@
 //! Tests that create OpenStack stacks through real members and verify the result against the
 //! cloud's own inventory and request journal.
 //!
-//! The cloud is the fake from `tests/openstack`. Tests that need neither fault injection nor the
+//! The cloud is the fake from `tests/fakes/openstack`. Tests that need neither fault injection nor the
 //! journal run against a real cloud if `ANNEAL_TEST_CLOUD` names an entry of `clouds.yaml`.
 
 mod existing;
@@ -17,10 +17,10 @@ use std::{
 
 use anneal_client::{Client, Read, StackName};
 use anneal_openstack_fake::{FakeOpenStack, Fault};
-use anneal_test_support::outlast_leases;
-use anneal_tests::{
+use anneal_test_harness::{
     Anneal, Cluster, SeededRng, TEST_TIMEOUT, eventually, openstack, openstack::OpenStack,
 };
+use anneal_test_support::outlast_leases;
 use serde_json::{Map, Value, json};
 
 /// Wait flag for every stack operation. A real cloud can take minutes.
@@ -44,7 +44,7 @@ async fn examples_converge_are_idempotent_and_delete_cleanly() {
     let status = anneal.json(&["cluster", "status"]).expect("a status");
     let cluster_id = status["cluster_id"].as_str().expect("an id").to_owned();
     let before = cloud.fake.as_ref().map(inventory);
-    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/openstack");
+    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../examples/openstack");
     let examples = fs::read_dir(examples).expect("the examples");
     for example in examples.map(|entry| entry.expect("an example").path()) {
         let name = example.file_stem().expect("a name").to_string_lossy();

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use anneal_tests::Cluster;
+use anneal_test_harness::Cluster;
 use serde_json::json;
 
 use crate::ignore_changes::{drift, up};

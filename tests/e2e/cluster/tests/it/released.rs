@@ -17,7 +17,7 @@ use std::{
 };
 
 use anneal_statemachine::level::NEWEST;
-use anneal_tests::{
+use anneal_test_harness::{
     Anneal, CommandOutput, Daemon, Launch, MemberProcess, TEST_TIMEOUT, Variables, eventually,
     free_address, provider,
 };
@@ -122,7 +122,7 @@ fn every_recorded_directory_has_a_test() {
 }
 
 fn releases() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../released")
 }
 
 fn archive(commit: &str) -> PathBuf {

@@ -9,12 +9,12 @@ use std::{
     process::Command,
 };
 
-use anneal_tests::Cluster;
+use anneal_test_harness::Cluster;
 
 use crate::steps::environment;
 
 fn released() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../released")
 }
 
 fn assert_prints_recorded_facts(script: &mut Command, recording: &str) {

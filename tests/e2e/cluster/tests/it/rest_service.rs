@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use anneal_tests::Cluster;
+use anneal_test_harness::Cluster;
 use axum::{
     Router,
     extract::{Request, State},

@@ -3,7 +3,9 @@
 
 use std::fs;
 
-use anneal_tests::{Anneal, Cluster, Credentials, Launch, MemberProcess, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{
+    Anneal, Cluster, Credentials, Launch, MemberProcess, TEST_TIMEOUT, eventually,
+};
 use serde_json::{Value, json};
 
 use crate::rest_service::{RestService, write_template};

@@ -3,7 +3,7 @@
 
 use std::{fs, path::Path, process::Command};
 
-use anneal_tests::{Cluster, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Cluster, TEST_TIMEOUT, eventually};
 
 fn copy(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").args([from, to]).status();

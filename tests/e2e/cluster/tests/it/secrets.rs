@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anneal_tests::{Cluster, TEST_TIMEOUT, cloud::CloudProcess, eventually};
+use anneal_test_harness::{Cluster, TEST_TIMEOUT, cloud::CloudProcess, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

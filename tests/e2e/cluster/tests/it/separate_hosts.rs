@@ -3,7 +3,7 @@
 
 use std::{path::Path, thread, time::Duration};
 
-use anneal_tests::{
+use anneal_test_harness::{
     TEST_TIMEOUT, eventually,
     hosts::{
         Action, Event, Fault, Fleet, Host, Kind, Programs, Stack, Stage, rolling_restart, run_chaos,

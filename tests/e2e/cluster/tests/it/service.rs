@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeMap, fs, path::Path, process::Command};
 
-use anneal_tests::{Anneal, Daemon, TEST_TIMEOUT, binary, eventually, free_address};
+use anneal_test_harness::{Anneal, Daemon, TEST_TIMEOUT, binary, eventually, free_address};
 use tempfile::TempDir;
 
-const UNIT: &str = include_str!("../../../packaging/anneal.service");
+const UNIT: &str = include_str!("../../../../../packaging/anneal.service");
 
 const TEMPLATE: &str = "heat_template_version: 2021-04-16
 resources:

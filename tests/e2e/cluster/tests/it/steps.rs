@@ -6,11 +6,11 @@ use std::{
     process::Command,
 };
 
-use anneal_tests::{TEST_TIMEOUT, binary, eventually, script, skip};
+use anneal_test_harness::{TEST_TIMEOUT, binary, eventually, script, skip};
 use tempfile::TempDir;
 
 fn repository() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
 }
 
 /// Returns the standard output of `command`, which must succeed.
@@ -40,7 +40,7 @@ fn python_code_passes_ruff_and_mypy() {
     run(module("ruff").arg("check").current_dir(repository()));
     run(module("ruff").args(["format", "--check", ".", "../examples/python"]));
     run(module("mypy").args(["--cache-dir", "/dev/null"]));
-    let runner = repository().join("tests/runner");
+    let runner = repository().join("tests/tools/runner");
     run(module("mypy")
         .args(["--cache-dir", "/dev/null"])
         .arg(runner));

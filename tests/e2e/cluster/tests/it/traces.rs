@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use anneal_tests::{Cluster, TEST_TIMEOUT, Variables, eventually};
+use anneal_test_harness::{Cluster, TEST_TIMEOUT, Variables, eventually};
 use axum::{Router, body::Bytes, routing::post};
 use opentelemetry_proto::tonic::{
     collector::trace::v1::{
@@ -189,7 +189,7 @@ fn trace_links_heat_api_request_to_action() {
     });
     let body = serde_json::json!({"stack_name": "shop", "template": template}).to_string();
     let url = format!("http://{}/v1/default/stacks", cluster.members[0].address());
-    let request = anneal_tests::http_client()
+    let request = anneal_test_harness::http_client()
         .post(url)
         .header("content-type", "application/json")
         .header("traceparent", format!("00-{trace}-{root}-01"))

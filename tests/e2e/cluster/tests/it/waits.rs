@@ -7,7 +7,7 @@ use anneal_client::worker::{Context, Failed, Step, Worker};
 use anneal_client::{
     Client, Error, FlowHandle, FlowOutcome, RequestId, StackName, Submission, Wait,
 };
-use anneal_tests::{Cluster, TEST_TIMEOUT};
+use anneal_test_harness::{Cluster, TEST_TIMEOUT};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

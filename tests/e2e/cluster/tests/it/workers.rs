@@ -8,8 +8,8 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
+use anneal_test_harness::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use anneal_test_support::outlast_leases;
-use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! Short runs of the auditor in `tests/audit/`. Use `make audit` for more and longer histories.
+//! Short runs of the auditor in `tests/e2e/audit/`. Use `make audit` for more and longer histories.
 
 use std::path::Path;
 use std::process::Command;

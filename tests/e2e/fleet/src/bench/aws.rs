@@ -2,7 +2,7 @@
 
 use std::{net::TcpStream, process::Command, thread, time::Duration};
 
-use anneal_tests::{Daemon, TEST_TIMEOUT, eventually, free_port};
+use anneal_test_harness::{Daemon, TEST_TIMEOUT, eventually, free_port};
 
 use super::{
     Flags,

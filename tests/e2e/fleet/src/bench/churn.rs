@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anneal_tests::{SeededRng, TEST_TIMEOUT, eventually, hosts::HostGroup, poll};
+use anneal_test_harness::{SeededRng, TEST_TIMEOUT, eventually, hosts::HostGroup, poll};
 
 use self::load::Load;
 use super::{

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anneal_tests::poll;
+use anneal_test_harness::poll;
 use rustix::process::Signal;
 
 use super::figure::{Figure, Unit, median};

@@ -11,7 +11,7 @@ use std::{
 
 use anneal_mask::TOKEN_PREFIX;
 use anneal_test_fleet::{Call, Edit, Fleet, Role, Root};
-use anneal_tests::{TEST_TIMEOUT, eventually};
+use anneal_test_harness::{TEST_TIMEOUT, eventually};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde_json::Value;
 

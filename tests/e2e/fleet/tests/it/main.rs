@@ -7,7 +7,7 @@ mod random_edits;
 mod workflow;
 
 use anneal_test_fleet::{Call, Edit, Fleet, Outcome, Role, Root, Settings, Usage, in_parallel};
-use anneal_tests::{TEST_TIMEOUT, binary, eventually, provider, skip};
+use anneal_test_harness::{TEST_TIMEOUT, binary, eventually, provider, skip};
 use rustix::process::Signal;
 
 const ROOTS: usize = 10;

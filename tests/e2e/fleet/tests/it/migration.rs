@@ -5,14 +5,14 @@ use std::fs;
 use std::sync::{Arc, Mutex};
 
 use anneal_test_fleet::{Edit, Finished, Fleet, PROVIDER, Role, Root, Team};
-use anneal_tests::cloud::JournalEvent;
+use anneal_test_harness::cloud::JournalEvent;
 use axum::Router;
 use axum::body::Bytes;
 use axum::http::{Method, StatusCode, Uri};
 use serde_json::Value;
 use tokio::{net::TcpListener, runtime::Runtime};
 
-const GUIDE: &str = include_str!("../../../../docs/guides/move-a-repository.md");
+const GUIDE: &str = include_str!("../../../../../docs/guides/move-a-repository.md");
 
 /// The states of an `http` backend, by their paths.
 type States = Arc<Mutex<BTreeMap<String, Bytes>>>;

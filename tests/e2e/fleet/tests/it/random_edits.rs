@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::{env, fs};
 
 use anneal_test_fleet::{self as fleet, Fleet, Role, Team};
-use anneal_tests::{SeededRng, cloud::Body, repetitions};
+use anneal_test_harness::{SeededRng, cloud::Body, repetitions};
 use serde_json::Value;
 use tokio::{net::TcpListener, runtime::Runtime};
 

@@ -7,12 +7,12 @@ use std::fs;
 use std::path::PathBuf;
 
 use anneal_test_fleet::{Edit, Finished, Fleet, Job, Role};
-use anneal_tests::write_executable;
+use anneal_test_harness::write_executable;
 use serde_json::{Value, json};
 
 use self::actions::Event;
 
-const GUIDE: &str = include_str!("../../../../docs/guides/ci-pipelines.md");
+const GUIDE: &str = include_str!("../../../../../docs/guides/ci-pipelines.md");
 const MARKER: &str = "<!-- anneal-repository-report -->";
 /// A person's comment, which starts like the workflow's own.
 const QUOTATION: &str = "<!-- anneal-repository-report -->\nWhy is this replaced?";

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::time::Duration;
 
 use anneal_client::{RequestId, v1};
-use anneal_tests::Cluster;
+use anneal_test_harness::Cluster;
 use serde_json::json;
 
 const ISSUER: &str = "https://id.example.com";

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anneal_client::RequestId;
-use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use reqwest::header::{CACHE_CONTROL, CONTENT_TYPE, HOST};
 use serde_json::{Value, json};
@@ -20,7 +20,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 
 /// Requests a document as a proxy would: anonymously, and with the public host name.
 fn get(cluster: &Cluster, member: usize, path: &str) -> Result<Value, String> {
-    let mut client = anneal_tests::http_client_builder();
+    let mut client = anneal_test_harness::http_client_builder();
     let mut scheme = "http";
     if let Some(credentials) = cluster.credentials() {
         let ca = fs::read(credentials.ca_file()).unwrap();

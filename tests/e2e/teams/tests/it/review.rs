@@ -16,7 +16,7 @@ mod uploads;
 use std::fs;
 
 use anneal_client::Client;
-use anneal_tests::{Anneal, Cluster, Variables};
+use anneal_test_harness::{Anneal, Cluster, Variables};
 use serde_json::Value;
 use tempfile::TempDir;
 

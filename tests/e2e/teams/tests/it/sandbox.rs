@@ -7,7 +7,7 @@ use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use anneal_tests::{Cluster, Variables};
+use anneal_test_harness::{Cluster, Variables};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

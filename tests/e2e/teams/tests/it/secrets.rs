@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::process::{Command, Output};
 
-use anneal_tests::Cluster;
+use anneal_test_harness::Cluster;
 
 const TEMPLATE: &str = "\
 heat_template_version: 2021-04-16

@@ -8,8 +8,8 @@ mod tokens;
 
 use std::fs;
 
+use anneal_test_harness::Cluster;
 use anneal_test_support::{Anneal, CommandOutput, Daemon, TEST_TIMEOUT, eventually};
-use anneal_tests::Cluster;
 use tempfile::TempDir;
 
 const TEMPLATE: &str = "heat_template_version: 2021-04-16\nresources: {a: {type: OS::Heat::None}}";

@@ -5,8 +5,8 @@ mod receiver;
 
 use std::{fs, net::TcpListener, thread, time::Duration};
 
+use anneal_test_harness::Cluster;
 use anneal_test_support::{Anneal, eventually, free_address};
-use anneal_tests::Cluster;
 use serde_json::{Value, json};
 
 use self::receiver::Receiver;

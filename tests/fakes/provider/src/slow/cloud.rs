@@ -1,4 +1,4 @@
-//! Client for the slow cloud. `tests/src/hosts/cloud.rs` describes the protocol.
+//! Client for the slow cloud. `tests/harness/src/hosts/cloud.rs` describes the protocol.
 
 use std::io;
 use std::sync::LazyLock;

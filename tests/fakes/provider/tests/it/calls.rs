@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::PathBuf;
 
-use anneal_tests::cloud::serve_in_background;
-use anneal_tests::{Cluster, Plugins};
+use anneal_test_harness::cloud::serve_in_background;
+use anneal_test_harness::{Cluster, Plugins};
 
 const RESOURCES: usize = 1_000;
 

@@ -2,8 +2,8 @@
 
 use std::{net::TcpListener, path::Path};
 
+use anneal_test_harness::cloud::serve;
 use anneal_test_support::wait_for_path;
-use anneal_tests::cloud::serve;
 
 /// Starts the cloud on its own thread and returns its URL once `journal` can be read.
 pub(crate) fn start_cloud(journal: &Path) -> String {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anneal_tests::{Anneal, CommandOutput, Plugins};
+use anneal_test_harness::{Anneal, CommandOutput, Plugins};
 use tempfile::TempDir;
 
 /// The CLI in a temporary directory, with the test provider installed.

@@ -76,9 +76,9 @@ const ALLOWED: &[&str] = &[
     // A rule's outcome starts the next rule.
     "statemachine/src/rules",
     // The simulated servers and volumes are attached to each other.
-    "tests/openstack/src/world",
+    "tests/fakes/openstack/src/world",
     // The workloads, faults and checks of a run.
-    "tests/src/chaos",
+    "tests/chaos/src/chaos",
 ];
 
 /// Returns a shortest cycle through `start`, as a list that begins and ends with `start`.

@@ -5,7 +5,7 @@
 
 use std::{fs, io, path::PathBuf, process::ExitCode};
 
-use anneal_tests::mutants::{self, MutationSettings, workspace};
+use anneal_test_mutants::{self as mutants, MutationSettings, workspace};
 use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -24,7 +24,7 @@ struct Flags {
 }
 
 async fn run_mutants(flags: &Flags) -> io::Result<bool> {
-    let mut mutants = mutants::all(&workspace().join("tests/mutants"))?;
+    let mut mutants = mutants::all(&workspace().join("tests/tools/mutants/patches"))?;
     let is_selected = |name: &str| flags.only.iter().any(|part| name.contains(part));
     mutants.retain(|mutant| flags.only.is_empty() || is_selected(&mutant.name));
     let settings = MutationSettings {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anneal_tests::{Cluster, Variables};
+use anneal_test_harness::{Cluster, Variables};
 use serde_json::json;
 
 use super::fixture::{BLOCKED, BrowserFixture, DESKTOP, HEALTHY};
@@ -120,7 +120,7 @@ async fn root_redirects_browsers_to_ui_that_enforces_trusted_types() {
     let browser = &fixture.browser;
     browser.navigate(&fixture.origin).await;
     browser.wait_for_text("No stacks yet").await;
-    let other = anneal_tests::http_client()
+    let other = anneal_test_harness::http_client()
         .get(&fixture.origin)
         .send()
         .await
@@ -128,7 +128,7 @@ async fn root_redirects_browsers_to_ui_that_enforces_trusted_types() {
     assert_eq!(other.url().path(), "/");
     assert!(other.text().await.expect("a string").contains("versions"));
 
-    let page = anneal_tests::http_client()
+    let page = anneal_test_harness::http_client()
         .get(format!("{}/ui/", fixture.origin))
         .send()
         .await
@@ -155,7 +155,7 @@ async fn root_redirects_browsers_to_ui_that_enforces_trusted_types() {
 
 #[test]
 fn index_page_preloads_every_module() {
-    let web = concat!(env!("CARGO_MANIFEST_DIR"), "/../interfaces/ui/web");
+    let web = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../interfaces/ui/web");
     let index = fs::read_to_string(format!("{web}/index.html")).expect("a page");
     for file in fs::read_dir(web).expect("a directory") {
         let name = file.expect("a file").file_name();
@@ -174,7 +174,7 @@ async fn session_requires_both_cookie_and_key() {
     let arguments = ["token", "create", "looks", "--role", "viewer"];
     let token = cluster.anneal().json(&arguments).expect("a token");
     let token = token["token"].as_str().expect("a string").to_owned();
-    let (http, endpoint) = (anneal_tests::http_client(), cluster.endpoints());
+    let (http, endpoint) = (anneal_test_harness::http_client(), cluster.endpoints());
     let session = http
         .post(format!("http://{endpoint}/ui/session"))
         .header("content-type", "application/json")
@@ -227,7 +227,7 @@ resources:
         "http://{}/ui/call/anneal.v1.Stacks/Overview",
         cluster.endpoints()
     );
-    let call = anneal_tests::http_client()
+    let call = anneal_test_harness::http_client()
         .post(url)
         .header("content-type", "application/x-ndjson")
         .body(r#"{"namespace": "default", "name": "web"}"#);
@@ -244,7 +244,7 @@ resources:
 async fn cross_origin_requests_are_rejected() {
     let cluster = Cluster::start(1, &[]);
     let endpoint = cluster.endpoints();
-    let http = anneal_tests::http_client();
+    let http = anneal_test_harness::http_client();
     let list = async |headers: &[(&str, &str)], content: &str| {
         let path = match content {
             "application/grpc" => "anneal.v1.Stacks/List",

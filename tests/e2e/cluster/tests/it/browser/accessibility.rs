@@ -1,7 +1,7 @@
 //! Tests for keyboard navigation, screen readers, dark mode, small screens and escaping of
 //! user-supplied text.
 
-use anneal_tests::{Browser, ENTER, TAB};
+use anneal_test_harness::{Browser, ENTER, TAB};
 use serde_json::json;
 
 use super::fixture::{BLOCKED, BrowserFixture, DESKTOP, HEALTHY, PHONE};

@@ -1,6 +1,6 @@
 //! Tests for the cluster page of the web UI.
 
-use anneal_tests::Cluster;
+use anneal_test_harness::Cluster;
 
 use super::fixture::{BrowserFixture, DESKTOP, GATED};
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anneal_tests::{Anneal, Browser, Cluster, eventually_async};
+use anneal_test_harness::{Anneal, Browser, Cluster, eventually_async};
 
 pub(crate) const DESKTOP: (u32, u32) = (1280, 900);
 pub(crate) const PHONE: (u32, u32) = (360, 740);

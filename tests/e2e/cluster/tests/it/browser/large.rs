@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use anneal_tests::{Anneal, Browser, Cluster};
+use anneal_test_harness::{Anneal, Browser, Cluster};
 
 /// Template in which the failing resource sorts last by name.
 const TEMPLATE: &str = "heat_template_version: 2021-04-16

@@ -1,6 +1,6 @@
 //! Tests for the graph of linked stacks.
 
-use anneal_tests::{Browser, ENTER};
+use anneal_test_harness::{Browser, ENTER};
 use serde_json::json;
 
 use super::{

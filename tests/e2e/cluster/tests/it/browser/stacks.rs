@@ -1,7 +1,7 @@
 //! Tests for the stack list of the web UI.
 
 use anneal_client::{StackName, Submission};
-use anneal_tests::TEST_TIMEOUT;
+use anneal_test_harness::TEST_TIMEOUT;
 use futures_util::{StreamExt as _, stream};
 
 use super::fixture::{BLOCKED, BrowserFixture, DESKTOP, HEALTHY};

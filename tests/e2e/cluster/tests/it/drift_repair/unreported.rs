@@ -5,11 +5,9 @@
 
 use std::{fs, path::Path};
 
-use anneal_tests::{
-    Cluster, Plugins, TEST_TIMEOUT,
-    chaos::content::{CloudConfig, CloudProtocol, Content, Item, template},
-    cloud::CloudProcess,
-    eventually, provider,
+use anneal_test_chaos::chaos::content::{CloudConfig, CloudProtocol, Content, Item, template};
+use anneal_test_harness::{
+    Cluster, Plugins, TEST_TIMEOUT, cloud::CloudProcess, eventually, provider,
 };
 use serde_json::{Value, json};
 

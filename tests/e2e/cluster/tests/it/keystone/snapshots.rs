@@ -3,7 +3,7 @@
 use anneal_client::RequestId;
 use anneal_client::v1::{self, stacks_client::StacksClient};
 use anneal_openstack_fake::{FakeOpenStack, Fault};
-use anneal_tests::{TEST_TIMEOUT, eventually};
+use anneal_test_harness::{TEST_TIMEOUT, eventually};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use anneal_openstack_fake::{FakeOpenStack, Fault};
-use anneal_tests::{TEST_TIMEOUT, eventually};
+use anneal_test_harness::{TEST_TIMEOUT, eventually};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@
 use std::fs;
 
 use anneal_openstack_fake::ServiceType;
-use anneal_tests::{Anneal, Cluster, openstack::OpenStack};
+use anneal_test_harness::{Anneal, Cluster, openstack::OpenStack};
 use axum::http::Method;
 use serde_json::{Value, json};
 

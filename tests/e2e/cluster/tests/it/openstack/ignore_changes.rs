@@ -1,7 +1,7 @@
 //! Tests `ignore_changes` on OpenStack types.
 
 use anneal_openstack_fake::ServiceType;
-use anneal_tests::openstack::OpenStack;
+use anneal_test_harness::openstack::OpenStack;
 use axum::http::Method;
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! Tests the plans of OpenStack types.
 
 use anneal_openstack_fake::ServiceType;
-use anneal_tests::openstack::OpenStack;
+use anneal_test_harness::openstack::OpenStack;
 use serde_json::json;
 
 use super::WAIT;

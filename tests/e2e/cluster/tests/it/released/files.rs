@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use anneal_tests::Anneal;
+use anneal_test_harness::Anneal;
 use serde_json::Value;
 
 use super::{

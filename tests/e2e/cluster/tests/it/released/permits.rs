@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use anneal_tests::Anneal;
+use anneal_test_harness::Anneal;
 
 use super::{ObjectDirectory, Recording, ok, refused, source, wait_for};
 

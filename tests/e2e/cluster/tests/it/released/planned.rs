@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, fs, path::Path};
 
-use anneal_tests::{Anneal, CommandOutput, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Anneal, CommandOutput, TEST_TIMEOUT, eventually};
 use serde_json::Value;
 
 use super::{OBJECTS_ROOT, ObjectDirectory, Recording, object_name};

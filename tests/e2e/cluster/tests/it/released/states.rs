@@ -7,7 +7,7 @@ use std::{
     process::Command,
 };
 
-use anneal_tests::{Anneal, Daemon, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Anneal, Daemon, TEST_TIMEOUT, eventually};
 use serde_json::Value;
 
 use super::{

@@ -3,7 +3,7 @@
 use std::fs;
 
 use anneal_client::{Client, NewToken, RequestId, v1};
-use anneal_tests::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -224,7 +224,7 @@ impl Fixture {
             operator: create_token("operator", &[("operator", "default")]).await,
             member,
             home,
-            http: anneal_tests::http_client(),
+            http: anneal_test_harness::http_client(),
             secrets: Vec::new(),
             resources: Vec::new(),
             deleted_stack_id: 0,
@@ -327,12 +327,17 @@ impl Fixture {
             .expect("an id");
         let body = json!({ "input_values": { "size": "2" } });
         call("PUT", &format!("software_deployments/{id}"), body).await;
-        anneal_tests::eventually_async("the agent gets the input and the config", async || {
-            let metadata = call("GET", "software_deployments/metadata/other", Value::Null).await;
-            let text = metadata.to_string();
-            let is_complete = text.contains("\"size\"") && text.contains("PLANTED-new-parameter");
-            is_complete.then_some(()).ok_or(text)
-        })
+        anneal_test_harness::eventually_async(
+            "the agent gets the input and the config",
+            async || {
+                let metadata =
+                    call("GET", "software_deployments/metadata/other", Value::Null).await;
+                let text = metadata.to_string();
+                let is_complete =
+                    text.contains("\"size\"") && text.contains("PLANTED-new-parameter");
+                is_complete.then_some(()).ok_or(text)
+            },
+        )
         .await;
     }
 

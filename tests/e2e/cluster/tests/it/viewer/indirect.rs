@@ -5,7 +5,7 @@ use anneal_client::{
     Client,
     worker::{Failed, Step, Worker},
 };
-use anneal_tests::{TEST_TIMEOUT, eventually};
+use anneal_test_harness::{TEST_TIMEOUT, eventually};
 use axum::{
     Router,
     http::{HeaderMap, StatusCode},

@@ -12,7 +12,7 @@ mod spellings;
 use std::fs;
 
 use anneal_client::{Client, StackName, Submission};
-use anneal_tests::Anneal;
+use anneal_test_harness::Anneal;
 use serde_json::{Value, json};
 
 use self::{

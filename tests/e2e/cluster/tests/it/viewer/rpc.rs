@@ -337,7 +337,7 @@ impl Transport {
 
     /// Signs in as the web UI does.
     pub(super) async fn browser(fixture: &Fixture, token: &str) -> Self {
-        let request = anneal_tests::http_client().post(fixture.url("/ui/session"));
+        let request = anneal_test_harness::http_client().post(fixture.url("/ui/session"));
         let request = request.header(CONTENT_TYPE, "application/json");
         let request = request.body(json!({ "token": token }).to_string());
         let response = request.send().await.expect("a session");
@@ -353,7 +353,7 @@ impl Transport {
             CONTENT_TYPE,
             "application/x-ndjson".parse().expect("a header"),
         );
-        let client = anneal_tests::http_client_builder()
+        let client = anneal_test_harness::http_client_builder()
             .default_headers(headers)
             .build();
         Self::Browser {

@@ -69,7 +69,7 @@ async fn no_output_shows_a_spelling_of_a_secret() {
     let applied = applied.out + &applied.err;
     check("apply", &applied);
     assert!(applied.contains("******"), "{applied}");
-    anneal_tests::eventually("all failed", anneal_tests::TEST_TIMEOUT, || {
+    anneal_test_harness::eventually("all failed", anneal_test_harness::TEST_TIMEOUT, || {
         let resources = admin.json(&["stack", "resources", "app"])?.to_string();
         let count = |text| resources.matches(text).count();
         let have_failed = count(r#""phase":"failed""#) == 2 * secrets.len();

@@ -154,7 +154,7 @@ fn example_templates_do_what_their_downstream_plan_announces() {
     let project = Project::new("").served();
     let example = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/../../examples/linked/templates"
+        "/../../../examples/linked/templates"
     );
     for name in ["network", "billing", "shop", "dns"] {
         project.ok(&["apply", "--yes", &format!("{example}/{name}.yaml")]);

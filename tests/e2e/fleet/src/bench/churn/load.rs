@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anneal_tests::{SeededRng, poll};
+use anneal_test_harness::{SeededRng, poll};
 use rustix::process::Signal;
 
 use crate::{Edit, Finished, Fleet, Job, Outcome, Role, Root};

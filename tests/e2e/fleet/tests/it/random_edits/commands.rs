@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anneal_test_fleet::{self as fleet, Finished, Fleet, Job, Role, Team, in_parallel};
-use anneal_tests::cloud::{JournalEvent, Record};
+use anneal_test_harness::cloud::{JournalEvent, Record};
 use serde_json::Value;
 
 use super::Trial;

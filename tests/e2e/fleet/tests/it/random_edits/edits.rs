@@ -1,7 +1,7 @@
 //! The kinds of edits, and how each changes the repository or a stack.
 
 use anneal_test_fleet::{Call, Role, Team};
-use anneal_tests::SeededRng;
+use anneal_test_harness::SeededRng;
 
 use super::Trial;
 use super::model::{Commit, Read, Root, SOURCES, object_at};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anneal_tests::cloud::{CallEffect, JournalEvent, Operation, Record};
+use anneal_test_harness::cloud::{CallEffect, JournalEvent, Operation, Record};
 use serde_json::Value;
 
 use super::model::{Commit, Read, Root, object_at};

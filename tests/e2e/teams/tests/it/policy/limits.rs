@@ -3,8 +3,8 @@
 use std::fs::{self, File};
 
 use anneal_test_configurations::Project;
+use anneal_test_harness::SmallDisk;
 use anneal_test_support::{Launch, MemberProcess, eventually, skip};
-use anneal_tests::SmallDisk;
 
 use super::{TIMEOUT, assert_contains, assert_forbidden, query, run, template, words};
 

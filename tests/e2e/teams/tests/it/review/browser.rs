@@ -1,7 +1,7 @@
 //! Tests the web UI's support for reviews, in which another user must approve a plan before it is
 //! applied.
 
-use anneal_tests::Browser;
+use anneal_test_harness::Browser;
 use serde_json::json;
 
 use super::Team;

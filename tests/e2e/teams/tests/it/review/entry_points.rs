@@ -140,9 +140,9 @@ fn held_replacement_is_released_only_by_a_review() {
     team.ann.ok("up web.yaml");
     fs::remove_file(team.cluster.dir().join("port")).unwrap();
     team.ann.anneal.run(&["stack", "check", "web"]);
-    anneal_tests::eventually(
+    anneal_test_harness::eventually(
         "the replacement is held",
-        anneal_tests::TEST_TIMEOUT,
+        anneal_test_harness::TEST_TIMEOUT,
         || {
             let data = team.ann.json("resource show web data");
             (data["phase"] == "on_hold")

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anneal_client::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk};
-use anneal_tests::Anneal;
+use anneal_test_harness::Anneal;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy};
 use tokio::net::{TcpListener, TcpStream};
 

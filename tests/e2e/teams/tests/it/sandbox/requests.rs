@@ -1,8 +1,8 @@
 //! Tests for requests that the member process itself sends on behalf of a namespace, such as
 //! OpenStack API calls.
 
-use anneal_tests::openstack::OpenStack;
-use anneal_tests::{TEST_TIMEOUT, eventually};
+use anneal_test_harness::openstack::OpenStack;
+use anneal_test_harness::{TEST_TIMEOUT, eventually};
 use serde_json::json;
 use tokio::runtime::Runtime;
 

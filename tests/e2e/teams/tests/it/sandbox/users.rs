@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use anneal_tests::{TEST_TIMEOUT, eventually, skip};
+use anneal_test_harness::{TEST_TIMEOUT, eventually, skip};
 use serde_json::{Value, json};
 
 use super::{SharedCluster, assert_contains, resource};

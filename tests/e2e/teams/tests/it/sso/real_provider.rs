@@ -3,8 +3,8 @@
 
 use std::{fs, process::Command};
 
+use anneal_test_harness::{Browser, Credentials};
 use anneal_test_support::{Daemon, TEST_TIMEOUT, eventually, free_port};
-use anneal_tests::{Browser, Credentials};
 use serde_json::json;
 
 use super::{Fixture, assert_fails, wait_for_exit, wait_for_output};

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, fs};
 
+use anneal_test_harness::Cluster;
 use anneal_test_support::eventually;
-use anneal_tests::Cluster;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

@@ -1,4 +1,4 @@
-//! Runs every row of the table of AWS types with the real provider. `tests/hcl/aws_types.py` starts
+//! Runs every row of the table of AWS types with the real provider. `tests/compare/hcl/aws_types.py` starts
 //! moto, and passes the provider's selection.
 //!
 //! A key of `cases.json` is a type, and optionally a variant after a space. `by` says how the
@@ -17,8 +17,8 @@ use tokio::sync::Semaphore;
 
 use super::{Account, Create, Probed, assert_hidden};
 
-const TABLE: &str = include_str!("../../../../../providers/terraform/plugins/src/aws/types.txt");
-const MANUAL: &str = include_str!("../../../../../docs/reference/lost-creates-on-aws.md");
+const TABLE: &str = include_str!("../../../../../../providers/terraform/plugins/src/aws/types.txt");
+const MANUAL: &str = include_str!("../../../../../../docs/reference/lost-creates-on-aws.md");
 /// Moto serves one request at a time. Running cases together only overlaps the provider's waits.
 const CONCURRENT_CASES: usize = 16;
 

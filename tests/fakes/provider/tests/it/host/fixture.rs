@@ -12,8 +12,8 @@ use anneal_terraform::wire::{
     ApplyResourceChangeRequest, ConfigureRequest, DynamicValue, PlanResourceChangeRequest,
 };
 use anneal_terraform::{Client, Executable, Host, PluginTimeouts, Schemas};
+use anneal_test_harness::cloud::{CallEffect, JournalEvent, read_journal, serve};
 use anneal_test_support::{TEST_TIMEOUT, eventually_async, poll, write_executable};
-use anneal_tests::cloud::{CallEffect, JournalEvent, read_journal, serve};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anneal_tests::Anneal;
+use anneal_test_harness::Anneal;
 
 use super::fixture::{MultiHostFixture, install};
 

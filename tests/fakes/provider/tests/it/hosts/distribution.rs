@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anneal_tests::{TEST_TIMEOUT, eventually};
+use anneal_test_harness::{TEST_TIMEOUT, eventually};
 
 use super::fixture::{MultiHostFixture, install};
 

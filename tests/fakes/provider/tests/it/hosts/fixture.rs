@@ -5,8 +5,8 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use anneal_tests::cloud::{CallEffect, JournalEvent, read_journal};
-use anneal_tests::{Anneal, Cluster, TEST_TIMEOUT, Variables, eventually};
+use anneal_test_harness::cloud::{CallEffect, JournalEvent, read_journal};
+use anneal_test_harness::{Anneal, Cluster, TEST_TIMEOUT, Variables, eventually};
 use serde_json::Value as Json;
 use tempfile::TempDir;
 

@@ -3,8 +3,8 @@
 
 use std::fs;
 
+use anneal_test_harness::{TEST_TIMEOUT, eventually};
 use anneal_test_support::write_executable;
-use anneal_tests::{TEST_TIMEOUT, eventually};
 
 use super::fixture::{MultiHostFixture, install};
 

@@ -6,7 +6,7 @@ use anneal_provider::{
     ActionKind, Aim, Applied, ApplyRequest, Failure, FailureEffect, Hosts as _, ObjectState,
     Observed,
 };
-use anneal_tests::cloud::{CallEffect, JournalEvent, read_journal};
+use anneal_test_harness::cloud::{CallEffect, JournalEvent, read_journal};
 use serde_json::json;
 
 use super::{FIRST, Fixture, Relaxed, SECOND, is_tainted, present};
