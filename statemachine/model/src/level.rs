@@ -16,8 +16,12 @@ use crate::command::{Change, ChangeStack, CommandKind, HostCommand};
 use crate::record::{RecordKind, RecordWrite};
 
 /// The newest level that this build supports. Release 0.1.0 has level 0, 0.1.1 has level 1, 0.2.0
-/// has level 2, 0.3.0 has level 3, and 0.4.0 has level 4.
-pub const NEWEST: u32 = 5;
+/// has level 2, and each minor release after that has the next level.
+pub const NEWEST: u32 = 6;
+
+/// The lowest level at which a member serves requests and runs its engine. Below this level, it
+/// only replicates and applies entries, so only the state machine knows the earlier features.
+pub const OLDEST_LIVE: u32 = 5;
 
 /// A change in how log entries are applied, which takes effect once the cluster reaches a given
 /// feature level.
