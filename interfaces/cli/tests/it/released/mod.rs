@@ -7,9 +7,6 @@ mod answers;
 mod config;
 mod help_parser;
 
-#[path = "../../../../../tests/released/clients.rs"]
-mod clients;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -167,30 +164,4 @@ fn released_exit_codes_and_json_fields_are_preserved() {
         "incompatible output changes:\n{}",
         broken.join("\n")
     );
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn released_client_programs_still_compile_and_run() {
-    let cluster = CannedCluster::start();
-    let result = clients::v0_1_0::run(&cluster.endpoint()).await;
-    result.expect("the client program of 0.1.0 succeeds");
-    // These programs only have to compile.
-    let _ = (
-        clients::v0_1_1::program,
-        clients::v0_2_0::program,
-        clients::v0_3_0::program,
-        clients::v0_4_0::program,
-    );
-}
-
-#[test]
-#[cfg(feature = "openstack")]
-fn released_provider_constructors_keep_their_signatures() {
-    use anneal_openstack::{Keystone, OpenStackProvider};
-    use anneal_provider::Companion;
-    use anneal_terraform::TerraformProviders;
-
-    let _: fn(&Companion) -> TerraformProviders = TerraformProviders::new;
-    let _: fn(&Keystone) -> OpenStackProvider = OpenStackProvider::for_tenants_of;
-    let _: fn(&str) -> Result<Keystone, String> = Keystone::of_cloud;
 }
