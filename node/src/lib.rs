@@ -22,18 +22,10 @@ pub use member::{Config, Member};
 pub mod access {
     pub use anneal_api::access::{calls, external_user, oidc};
     pub use anneal_store::network::certificate;
-
-    /// The released name of [`external_user`].
-    #[doc(hidden)]
-    pub mod visitor {
-        pub use super::external_user::{ExternalIdentity as Known, Grant, Identities, Role};
-    }
 }
 
 /// Backup files and their schedule.
 pub mod backup {
-    #[doc(hidden)]
-    pub use anneal_store::backup::BackupSchedule as Backups;
     pub use anneal_store::backup::{BackupSchedule, inspect};
 
     pub use crate::member::{MissingKey, stack_names};
@@ -76,8 +68,6 @@ pub mod replica {
 pub mod telemetry {
     pub use anneal_telemetry::{alarms, traces};
 }
-#[doc(hidden)]
-pub use telemetry as seen;
 
 /// Compilation and submission of templates.
 pub mod submit {

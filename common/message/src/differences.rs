@@ -1,7 +1,7 @@
 //! The encoding of drifted properties in `DriftObservation::Changed` and in drift
 //! events.
 //!
-//! FROZEN: this format must not change, because stored events use it and the API decodes it into a
+//! This format must not change, because stored events use it and the API decodes it into a
 //! list of differences.
 
 const SEPARATOR: &str = "; ";

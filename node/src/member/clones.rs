@@ -52,8 +52,7 @@ async fn is_on_other_machine(
     let peer = identify(replica.channels(), &candidate.address)
         .await
         .ok()?;
-    // A fingerprint is empty if unavailable, for example from Anneal's first release. Do not report
-    // a different machine in that case.
+    // A fingerprint is empty if unavailable. Do not report a different machine in that case.
     let known = !peer.machine.is_empty() && !machine.is_empty();
     let is_expected_member = peer.member_id == candidate.engine.member;
     is_expected_member.then_some(known && peer.machine != machine)

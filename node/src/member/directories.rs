@@ -39,6 +39,7 @@ pub(super) fn spawn_upkeep(files: Arc<StackFiles>, replica: &Replica, stop: &Can
 }
 
 async fn clean_up_repeatedly(files: &Arc<StackFiles>, replica: &Replica) {
+    replica.level().until_live().await;
     let mut applied = replica.applied();
     loop {
         sleep(MIN_CLEANUP_INTERVAL).await;

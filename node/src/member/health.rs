@@ -21,6 +21,8 @@ pub(super) enum NotReadyReason {
     Behind,
     #[error("this member does not vote yet, or most initial members have not joined")]
     Forming,
+    #[error("the cluster has yet to raise its feature level; run `anneal cluster upgrade`")]
+    OldLevel,
 }
 
 /// Returns why the member is currently not ready, or `None` if the member is ready.
@@ -33,6 +35,8 @@ pub(super) fn not_ready_reason(context: &Context) -> Option<NotReadyReason> {
         Some(NotReadyReason::Forming)
     } else if !context.replica.has_caught_up() {
         Some(NotReadyReason::Behind)
+    } else if !context.replica.level().is_live() {
+        Some(NotReadyReason::OldLevel)
     } else {
         None
     }

@@ -152,6 +152,7 @@ impl Listener {
             .layer(PortLayer {
                 auth,
                 cluster_id: replica.addressee().cluster_id.clone(),
+                level: replica.level().clone(),
                 monitors: web::router(context),
                 discovery: discovery::router(replica.clone()),
                 browsers,

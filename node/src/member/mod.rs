@@ -24,6 +24,7 @@ mod held;
 mod identity;
 mod languages;
 mod late_duplicates;
+mod level_gate;
 mod listener;
 mod log_recovery;
 mod misdirected;
@@ -88,8 +89,6 @@ pub(crate) use encryption::read_keys;
 pub use encryption::{Encryption, KeyError};
 pub use preflight::check;
 pub use rebootstrap::credentials::RetainedCredentials;
-#[doc(hidden)]
-pub use rebootstrap::{RebootstrapError as AnewError, RebootstrapSummary as Begun};
 pub use rebootstrap::{
     RebootstrapError, RebootstrapSummary, RestoreReport, recover, restore, restore_keeping,
     restore_with_report,

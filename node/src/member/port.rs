@@ -12,6 +12,7 @@ use std::{
 };
 
 use anneal_api::access::{connection_info::ConnectionInfo, token::redact_tokens};
+use anneal_store::network::ClusterLevel;
 use anneal_telemetry::traces::TracedCall;
 use axum::Router;
 use tokio::runtime::Handle;
@@ -29,7 +30,7 @@ use tower::{Layer, Service};
 use super::{
     auth_layer::{AuthLayer, AuthService, TrackedBody},
     browser::{self, BrowserAuth},
-    discovery, offload, rich_errors, web,
+    discovery, level_gate, offload, rich_errors, web,
 };
 
 /// Content type prefix that identifies a gRPC request.
@@ -40,6 +41,7 @@ const GRPC_CONTENT_TYPE: &[u8] = b"application/grpc";
 pub(super) struct PortLayer {
     pub(super) auth: AuthLayer,
     pub(super) cluster_id: String,
+    pub(super) level: ClusterLevel,
     /// Routes for health probes and metrics.
     pub(super) monitors: Router,
     /// Serves the issuer's public documents.
@@ -60,6 +62,7 @@ impl Layer<Routes> for PortLayer {
         let ui = anneal_ui::router(grpc.clone()).merge(self.browsers.router());
         PortService {
             auth: self.auth.clone(),
+            level: self.level.clone(),
             grpc,
             web: self.monitors.clone().merge(ui).merge(heat),
             discovery: self.discovery.clone(),
@@ -73,6 +76,7 @@ impl Layer<Routes> for PortLayer {
 #[derive(Clone)]
 pub(super) struct PortService {
     auth: AuthLayer,
+    level: ClusterLevel,
     grpc: AuthService<Routes>,
     web: Router,
     discovery: Router,
@@ -113,6 +117,11 @@ impl PortService {
         }
         let mut port = self.clone();
         let response = offload::respond_on(self.work.clone(), async move {
+            if level_gate::holds(&port.level, request.uri().path())
+                && let Err(rejection) = level_gate::wait(&port.level).await
+            {
+                return reject(&request, rejection);
+            }
             let Ok(response) = port.handle(request).await;
             response
         });

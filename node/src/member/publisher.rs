@@ -31,8 +31,16 @@ pub(super) fn start(context: &Context, runs: Arc<dyn Runs>) -> Arc<dyn Part> {
         left_locks: anneal_tf_publish::LeftLocks::default(),
     });
     let stop = context.stop.clone();
+    let level = context.replica.level().clone();
+    let finished = finish.clone();
     let task = tokio::spawn(async move {
-        stop.run_until_cancelled(publisher).await;
+        if finished
+            .run_until_cancelled(level.until_live())
+            .await
+            .is_some()
+        {
+            stop.run_until_cancelled(publisher).await;
+        }
     });
     let task = Mutex::new(Some(AbortOnDropHandle::new(task)));
     Arc::new(Publisher { finish, task })

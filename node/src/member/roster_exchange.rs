@@ -19,7 +19,7 @@ use anneal_store::{
     cluster_id::descends_from,
     network::{
         Channels,
-        identify::{PeerInfo, connect_admission, find_member_with_leader, identify},
+        identify::{connect_admission, find_member_with_leader, identify},
     },
     replica::Roster,
     storage::log::LogStore,
@@ -44,8 +44,7 @@ const MIN_UPDATE_INTERVAL: Duration = Duration::from_millis(50);
 /// Initial and maximum delay of the exponential backoff for an unreachable member.
 const RETRY_BACKOFF: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
 
-/// Sends this member's roster to `address` and returns the peer's response. Falls back to
-/// `identify` for older releases.
+/// Sends this member's roster to `address` and returns the peer's response.
 ///
 /// # Errors
 ///
@@ -54,30 +53,14 @@ async fn exchange_rosters(
     channels: &Channels,
     address: &str,
     sent_roster: RosterMessage,
-) -> Result<PeerInfo, Status> {
+) -> Result<RosterMessage, Status> {
     let response = tokio::time::timeout(
         EXCHANGE_TIMEOUT,
         connect_admission(channels, address)?.meet(sent_roster),
     )
     .await;
-    match response.map_err(|_| Status::deadline_exceeded("request timed out"))? {
-        Ok(response) => {
-            let roster = response.into_inner();
-            let own = roster.sightings.iter();
-            let mut own = own.filter(|it| it.member_id == roster.member_id);
-            Ok(PeerInfo {
-                cluster_id: roster.cluster_id.clone(),
-                member_id: roster.member_id,
-                process: own.next().map_or(0, |own| own.process),
-                machine: String::new(),
-                has_leader: false,
-                is_paused: false,
-                roster: Some(roster),
-            })
-        }
-        Err(status) if status.code() == Code::Unimplemented => identify(channels, address).await,
-        Err(status) => Err(status),
-    }
+    let response = response.map_err(|_| Status::deadline_exceeded("request timed out"))?;
+    Ok(response?.into_inner())
 }
 
 /// Whether a member of a different cluster responds at `address`.
@@ -190,23 +173,11 @@ pub(super) async fn check_with_peers(
                     &address,
                 )));
             }
-            match peer.roster {
-                Some(peer_roster) => {
-                    rolled_back = rolled_back.or(roster.check(&peer_roster).err());
-                    if rolled_back.is_none() {
-                        recover_own_entries(
-                            log,
-                            identity.member_id,
-                            channels,
-                            &address,
-                            &peer_roster,
-                        )
-                        .await?;
-                    }
-                    roster.merge(peer_roster)?;
-                }
-                None => roster.record_address(peer.member_id, &address)?,
+            rolled_back = rolled_back.or(roster.check(&peer).err());
+            if rolled_back.is_none() {
+                recover_own_entries(log, identity.member_id, channels, &address, &peer).await?;
             }
+            roster.merge(peer)?;
         }
     }
 }
@@ -408,24 +379,11 @@ async fn try_exchange(
                 continue;
             }
         };
-        let merged = match peer.roster {
-            Some(peer_roster) => {
-                roster
-                    .check(&peer_roster)
-                    .map_err(|error| error.to_string())?;
-                roster.merge(peer_roster)
-            }
-            None => roster.record_address(peer.member_id, &address),
-        };
-        merged.map_err(|error| error.to_string())?;
-        if peer.member_id == member_id {
-            return Ok(match peer.process {
-                0 => Err(
-                    "the member runs a release that is too old to share its list of members"
-                        .to_owned(),
-                ),
-                _ => Ok(()),
-            });
+        let is_expected_member = peer.member_id == member_id;
+        roster.check(&peer).map_err(|error| error.to_string())?;
+        roster.merge(peer).map_err(|error| error.to_string())?;
+        if is_expected_member {
+            return Ok(Ok(()));
         }
     }
     Ok(Err(last_error))

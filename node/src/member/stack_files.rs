@@ -16,7 +16,6 @@ use anneal_runtime::{
 use anneal_statemachine::{
     command::HostCommand,
     id::{StackId, Text},
-    level::Feature,
 };
 use anneal_store::replica::Replica;
 use anneal_tf_service::{Snapshot, WorkingDirectories};
@@ -58,8 +57,7 @@ impl StackFiles {
     pub(super) fn synchronize(&self) -> io::Result<()> {
         let host = self.host();
         let mut stacks = self.replica.read(|state| {
-            let has_store = state.feature_level() >= Feature::StoredDirectories.since();
-            let pinned = state.stacks_pinned_to(&host).filter(|_| has_store);
+            let pinned = state.stacks_pinned_to(&host);
             let homes = state.homes().filter(|(_, home)| home.host == host);
             let snapshots = homes.filter_map(|(id, home)| Some((id, Some(home.snapshot?))));
             Vec::from_iter(pinned.map(|id| (id, None)).chain(snapshots))

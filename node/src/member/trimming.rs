@@ -17,9 +17,6 @@ use super::stack_files::directories;
 
 /// Maximum time between two passes. A pass over trimmed directories opens no file.
 const INTERVAL: Duration = Duration::from_secs(3);
-/// The feature level from which `apply/` is trimmed. Until then, a member may return to release
-/// 0.4.0, which would take the missing files for deleted.
-const MIN_TRIMMING_LEVEL: u32 = 5;
 
 /// Spawns a task that trims directories until `stop` is cancelled. Returns a function that starts a
 /// pass at once, so that a finished stack's copies make way for those of the next stack.
@@ -31,6 +28,7 @@ pub(super) fn spawn(replica: &Replica, stop: &CancellationToken) -> impl Fn() + 
 }
 
 async fn trim_repeatedly(replica: Replica, wake: Arc<Notify>) {
+    replica.level().until_live().await;
     let mut trimmer = Trimmer::new(directories(&replica));
     loop {
         let _ = timeout(INTERVAL, wake.notified()).await;
@@ -50,8 +48,7 @@ async fn trim_repeatedly(replica: Replica, wake: Arc<Notify>) {
 
 fn trim(trimmer: &mut Trimmer, replica: &Replica) -> io::Result<()> {
     let stacks = ReplicaStacks::new(replica.clone());
-    let includes_apply = replica.read(|state| state.feature_level() >= MIN_TRIMMING_LEVEL);
-    trimmer.run(&stacks, SystemTime::now(), includes_apply, |id| {
+    trimmer.run(&stacks, SystemTime::now(), |id| {
         replica.read(|state| progress(state, StackId(id)))
     })
 }

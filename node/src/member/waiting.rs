@@ -75,9 +75,9 @@ impl WaitingMember {
             web::LIVENESS_PATH => "ok\n".into_response(),
             IDENTIFY_PATH => self.identify(),
             _ if is_grpc(request) && rich_errors::is_expected(request.headers()) => {
-                rich_errors::convert_head(unavailable().into_http::<Body>())
+                rich_errors::convert_head(unavailable(MESSAGE).into_http::<Body>())
             }
-            _ if is_grpc(request) => unavailable().into_http::<Body>(),
+            _ if is_grpc(request) => unavailable(MESSAGE).into_http::<Body>(),
             _ => (StatusCode::SERVICE_UNAVAILABLE, format!("{MESSAGE}\n")).into_response(),
         }
     }
@@ -119,10 +119,10 @@ fn calling_member(request: &Request) -> Option<String> {
 }
 
 /// Returns the status that makes clients and peers try another member.
-fn unavailable() -> Status {
+pub(super) fn unavailable(message: &str) -> Status {
     let detail = ErrorDetail {
         reason: "no_leader".to_owned(),
         ..Default::default()
     };
-    Status::with_details(Code::Unavailable, MESSAGE, detail.encode_to_vec().into())
+    Status::with_details(Code::Unavailable, message, detail.encode_to_vec().into())
 }

@@ -229,8 +229,9 @@ async fn compare_keys(context: &Context) {
         .encryption
         .data()
         .mark(&replica.addressee().cluster_id);
-    // A leader on an older release reports no key fingerprint. Assume that its key matches.
-    let theirs = theirs.encryption.unwrap_or(own);
+    let Some(theirs) = theirs.encryption else {
+        return;
+    };
     let found = describe_key_mismatch((replica.member_id(), own), (leader.member_id, theirs));
     replica.alarms().set("encryption_differs", found);
 }

@@ -34,8 +34,6 @@ tokio::task_local! {
 pub fn install_tracer(tracer: BoxedTracer) {
     let _ = TRACER.set(tracer);
 }
-#[doc(hidden)]
-pub use install_tracer as record_with;
 
 /// Tracing state of an incoming request.
 pub struct TracedCall {

@@ -30,7 +30,6 @@ mod members;
 mod overview;
 mod plans;
 mod providers;
-mod released;
 mod restart;
 mod retried_requests;
 mod reused_id;

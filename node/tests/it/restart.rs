@@ -178,16 +178,23 @@ async fn repeated_kills_lose_no_acknowledged_entry() {
     until_leading(member.replica()).await;
     assert_recovered(member.replica(), last);
 
-    // A new member that replicates from the recovered member must reach an identical in-memory
-    // state.
+    // A new member that replicates from the recovered member must reach an identical state.
     let other = tempfile::tempdir().unwrap();
     let address = member.address().to_owned();
     let second = start(config(other.path(), &[&address])).await;
     until_voters(member.replica(), 2).await;
-    let index = second.replica().linearize().await.unwrap();
-    member.replica().wait_applied(index).await.unwrap();
-    let memory = |member: &Member| member.replica().read(|state| format!("{state:?}"));
-    assert_eq!(memory(&member), memory(&second));
+    let replicated = |member: &Member| {
+        let replica = member.replica();
+        replica.read(|state| format!("{:?}", state.replicated()))
+    };
+    // The leader can still append entries of its own, so a single comparison could race with one.
+    eventually_async("both members have the same state", async || {
+        let states = [replicated(&member), replicated(&second)];
+        (states[0] == states[1])
+            .then_some(())
+            .ok_or(states.join("\n"))
+    })
+    .await;
     second.shutdown().await.unwrap();
     member.shutdown().await.unwrap();
 }

@@ -85,25 +85,21 @@ pub fn vote_request(request: &VoteRequest<TypeConfig>) -> proto::VoteRequest {
     proto::VoteRequest {
         vote: Some(vote(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id),
-        leadership_transfer: request.leadership_transfer_from.is_some(),
         transfer_from: request.leadership_transfer_from.as_ref().map(vote),
     }
 }
 
-/// Converts a vote request from protobuf. A member of an earlier release does not say which leader
-/// asked for a transfer, so that is assumed to be the leader in `own_vote`.
+/// Converts a vote request from protobuf.
 pub fn read_vote_request(
     request: proto::VoteRequest,
-    own_vote: Vote,
 ) -> Result<VoteRequest<TypeConfig>, DecodeError> {
-    let assumed = request.leadership_transfer.then_some(own_vote);
     Ok(VoteRequest {
         vote: read_vote(required(
             request.vote,
             "the `vote` field of a Raft vote request is missing",
         )?),
         last_log_id: request.last.map(read_log_id),
-        leadership_transfer_from: request.transfer_from.map(read_vote).or(assumed),
+        leadership_transfer_from: request.transfer_from.map(read_vote),
     })
 }
 
@@ -207,22 +203,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leadership_transfer_is_understood_across_releases() {
-        let (former, current) = (Vote::new_committed(1, 1), Vote::new_committed(2, 2));
+    fn vote_request_names_the_leader_that_asked_for_a_transfer() {
         let mut request = VoteRequest::new(Vote::new(3, 3), None);
-        let transfer_from = |sent| {
-            read_vote_request(sent, current)
-                .unwrap()
-                .leadership_transfer_from
-        };
-        assert_eq!(transfer_from(vote_request(&request)), None);
-
-        request.leadership_transfer_from = Some(former);
-        let mut sent = vote_request(&request);
-        assert_eq!(transfer_from(sent), Some(former));
-        // Earlier releases read and write only the flag.
-        assert!(sent.leadership_transfer);
-        sent.transfer_from = None;
-        assert_eq!(transfer_from(sent), Some(current));
+        for former in [None, Some(Vote::new_committed(1, 1))] {
+            request.leadership_transfer_from = former;
+            let received = read_vote_request(vote_request(&request)).unwrap();
+            assert_eq!(received.leadership_transfer_from, former);
+        }
     }
 }

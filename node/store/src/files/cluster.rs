@@ -6,9 +6,6 @@ use super::FileId;
 
 /// The facts that the file store needs from its replica.
 pub(crate) trait Cluster: Send + Sync {
-    /// Returns the feature level of the applied state.
-    fn level(&self) -> u32;
-
     /// Returns the voters of the latest membership.
     fn voters(&self) -> Voters;
 

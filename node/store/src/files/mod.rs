@@ -81,7 +81,6 @@ impl FileStore {
     /// Adds a file to this member only, and returns its id and size. The file is not durable until
     /// a bundle that lists it is committed.
     pub fn put(&self, content: &mut dyn Read) -> io::Result<(FileId, u64)> {
-        self.check_level()?;
         self.local().put(|| encoding::read_chunk(content))
     }
 
@@ -142,17 +141,6 @@ impl FileStore {
 
     pub(crate) fn local(&self) -> &LocalFiles {
         &self.inner.local
-    }
-
-    /// Refuses to write at a feature level whose releases do not know the store.
-    fn check_level(&self) -> io::Result<()> {
-        let needed = Feature::StoredDirectories.since();
-        if self.inner.cluster.level() >= needed {
-            return Ok(());
-        }
-        let text =
-            format!("storing files requires feature level {needed}: run `anneal cluster upgrade`");
-        Err(io::Error::new(io::ErrorKind::Unsupported, text))
     }
 }
 

@@ -38,9 +38,9 @@ struct Transfer {
 impl FileStore {
     /// Stores a bundle that lists the `temporary` files as ordinary ones, unless there are none.
     ///
-    /// A member skips the temporary files of a bundle that it has fetched before: always in release
-    /// 0.4.0, and otherwise if its state, which may lag, says that the run has ended. The state never
-    /// refers to a carrier, so every receiver stores all of its files, and later collects its listing.
+    /// A member skips the temporary files of a bundle that it has fetched before if its state, which
+    /// may lag, says that the run has ended. The state never refers to a carrier, so every receiver
+    /// stores all of its files, and later collects its listing.
     pub(super) fn carrier(&self, temporary: BTreeMap<FileId, u64>) -> io::Result<Option<FileId>> {
         if temporary.is_empty() {
             return Ok(None);

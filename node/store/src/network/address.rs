@@ -18,8 +18,7 @@ pub(crate) fn advertise_level(metadata: &mut MetadataMap) {
     metadata.insert(LEVEL_HEADER, MetadataValue::from(NEWEST));
 }
 
-/// Returns the highest feature level that the sender supports. The first release omits the header,
-/// which means level 0.
+/// Returns the highest feature level that the sender supports, or 0 if it names none.
 pub fn advertised_level(metadata: &MetadataMap) -> u32 {
     let header = metadata
         .get(LEVEL_HEADER)

@@ -33,7 +33,7 @@ use super::{
 };
 use crate::{
     codec::{self, DecodeError},
-    storage::{checkpoint::CheckpointData, directory::MIN_ENCRYPTION_LEVEL},
+    storage::checkpoint::CheckpointData,
     types::{MemberNode, TypeConfig, Vote},
 };
 
@@ -124,8 +124,7 @@ pub struct PeerConnection {
     level: ClusterLevel,
     channel: Result<Channel, String>,
     purpose: Purpose,
-    /// Number of consecutive failed attempts to open a stream to the peer. Also incremented when a
-    /// checkpoint is not sent because the peer cannot read encrypted checkpoints.
+    /// Number of consecutive failed attempts to open a stream to the peer.
     failures: u32,
     alarms: Alarms,
     has_raised_alarm: bool,
@@ -185,29 +184,22 @@ impl PeerConnection {
         Ok(opened.into_inner())
     }
 
-    /// Verifies that the peer's release can read the checkpoint that is about to be sent.
-    async fn check_checkpoint_support(
-        &mut self,
-        is_sealed: bool,
-        option: &RPCOption,
-    ) -> Result<(), Unreachable<TypeConfig>> {
+    /// Verifies that the peer's release supports the cluster's feature level.
+    async fn check_release(&self, option: &RPCOption) -> Result<(), Unreachable<TypeConfig>> {
         let request = self.request(ProgressRequest {}, option);
         let reply = self.client()?.progress(request).await;
         let progress = reply.map_err(|status| unreachable(&status))?.into_inner();
         let admitted = self.level.admit(progress.newest_level);
-        admitted.map_err(|error| too_old(&error))?;
-        if !is_sealed || progress.newest_level >= MIN_ENCRYPTION_LEVEL {
+        admitted.map_err(|error| too_old(&error))
+    }
+
+    /// Verifies that the peer's vote may count. In a cluster that is not live yet, a peer of a
+    /// refused release can still be running. Its vote would elect a leader that can commit nothing.
+    async fn check_voter(&self, option: &RPCOption) -> Result<(), Unreachable<TypeConfig>> {
+        if self.level.is_live() {
             return Ok(());
         }
-        let member = self.addressee.member_id;
-        let reason =
-            format!("member {member} runs a release that cannot read encrypted checkpoints");
-        // Raft retries indefinitely without logging the cause, so warn on the first failure.
-        if self.failures == 0 {
-            anneal_telemetry::warn!("{reason}; upgrade that member to this release");
-        }
-        self.failures += 1;
-        Err(Unreachable::from_string(reason))
+        self.check_release(option).await
     }
 
     /// Sleeps after a failure to open a stream, since Raft would retry immediately. Heartbeats are
@@ -313,6 +305,7 @@ impl NetVote<TypeConfig> for PeerConnection {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.check_voter(&option).await?;
         let request = self.request(codec::peer::vote_request(&request), &option);
         let reply = self
             .client()?
@@ -328,6 +321,7 @@ impl NetVote<TypeConfig> for PeerConnection {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.check_voter(&option).await?;
         let request = self.request(codec::peer::vote_request(&request), &option);
         let mut client = self.client()?;
         let reply = client
@@ -374,8 +368,7 @@ impl NetSnapshot<TypeConfig> for PeerConnection {
                 return Err(Unreachable::from_string(reason).into());
             }
         };
-        self.check_checkpoint_support(checkpoint.is_sealed(), &option)
-            .await?;
+        self.check_release(&option).await?;
         let parts = send_checkpoint::parts(&vote, checkpoint);
         let request = self.addressee.address(parts);
         let mut client = self.client()?;

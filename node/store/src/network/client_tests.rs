@@ -12,10 +12,13 @@ use tonic::Response;
 
 use super::*;
 use crate::storage::{checkpoint::Checkpoints, state::StateStore};
+use anneal_statemachine::level::{NEWEST, OLDEST_LIVE};
 
-/// Fake peer that behaves like the first release, which reports no feature level. It accepts append
-/// streams, but never answers a request. It rejects every checkpoint.
-struct FirstRelease;
+/// A peer that accepts append streams, but never answers a request. It rejects every checkpoint,
+/// and grants every vote.
+struct FakePeer {
+    newest_level: u32,
+}
 
 type RpcResult<T> = Result<Response<T>, Status>;
 
@@ -24,19 +27,29 @@ fn unimplemented_rpc<T>() -> RpcResult<T> {
 }
 
 #[tonic::async_trait]
-impl Peer for FirstRelease {
+impl Peer for FakePeer {
     type AppendStream = Pin<Box<dyn Stream<Item = Result<AppendResponse, Status>> + Send>>;
 
     async fn append(&self, _: Request<Streaming<AppendRequest>>) -> RpcResult<Self::AppendStream> {
-        Ok(Response::new(Box::pin(stream::pending())))
+        let replies: Self::AppendStream = Box::pin(stream::pending());
+        let mut response = Response::new(replies);
+        crate::network::address::advertise_level(response.metadata_mut());
+        Ok(response)
     }
 
-    async fn vote(&self, _: Request<proto::VoteRequest>) -> RpcResult<proto::VoteResponse> {
-        unimplemented_rpc()
+    async fn vote(&self, request: Request<proto::VoteRequest>) -> RpcResult<proto::VoteResponse> {
+        Ok(Response::new(proto::VoteResponse {
+            vote: request.into_inner().vote,
+            granted: true,
+            last: None,
+        }))
     }
 
-    async fn pre_vote(&self, _: Request<proto::VoteRequest>) -> RpcResult<proto::VoteResponse> {
-        unimplemented_rpc()
+    async fn pre_vote(
+        &self,
+        request: Request<proto::VoteRequest>,
+    ) -> RpcResult<proto::VoteResponse> {
+        self.vote(request).await
     }
 
     async fn transfer_leader(
@@ -68,16 +81,19 @@ impl Peer for FirstRelease {
     }
 
     async fn progress(&self, _: Request<ProgressRequest>) -> RpcResult<proto::ProgressResponse> {
-        Ok(Response::new(proto::ProgressResponse::default()))
+        Ok(Response::new(proto::ProgressResponse {
+            newest_level: self.newest_level,
+            ..Default::default()
+        }))
     }
 }
 
 /// Starts the fake peer, which stops with the test's runtime.
-async fn connect(purpose: Purpose) -> PeerConnection {
+async fn connect(purpose: Purpose, newest_level: u32) -> PeerConnection {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let server = tonic::transport::Server::builder()
-        .add_service(PeerServer::new(FirstRelease))
+        .add_service(PeerServer::new(FakePeer { newest_level }))
         .serve_with_incoming(TcpListenerStream::new(listener));
     tokio::spawn(server);
 
@@ -91,7 +107,7 @@ async fn connect(purpose: Purpose) -> PeerConnection {
 
 #[tokio::test]
 async fn unanswered_heartbeat_ends_so_that_raft_can_send_another() {
-    let mut connection = connect(Purpose::Heartbeat).await;
+    let mut connection = connect(Purpose::Heartbeat, NEWEST).await;
     let heartbeat = AppendEntriesRequest {
         vote: Vote::new_committed(1, 1),
         prev_log_id: None,
@@ -106,19 +122,34 @@ async fn unanswered_heartbeat_ends_so_that_raft_can_send_another() {
 }
 
 #[tokio::test]
-async fn encrypted_checkpoint_is_not_sent_to_old_release() {
-    let mut connection = connect(Purpose::Checkpoint).await;
-    let option = RPCOption::new(Duration::from_secs(60));
-    connection
-        .check_checkpoint_support(false, &option)
-        .await
-        .unwrap();
-    let error = connection
-        .check_checkpoint_support(true, &option)
-        .await
-        .unwrap_err();
-    let expected = "member 2 runs a release that cannot read encrypted checkpoints";
-    assert!(error.to_string().contains(expected), "{error}");
+async fn only_a_release_that_supports_the_oldest_live_level_can_elect_a_leader() {
+    let request = || VoteRequest::new(Vote::new(1, 1), None);
+    let option = || RPCOption::new(Duration::from_secs(60));
+
+    let mut supported = connect(Purpose::Log, OLDEST_LIVE).await;
+    assert!(
+        supported
+            .pre_vote(request(), option())
+            .await
+            .unwrap()
+            .vote_granted
+    );
+    assert!(
+        supported
+            .vote(request(), option())
+            .await
+            .unwrap()
+            .vote_granted
+    );
+
+    let mut refused = connect(Purpose::Log, OLDEST_LIVE - 1).await;
+    for result in [
+        refused.pre_vote(request(), option()).await,
+        refused.vote(request(), option()).await,
+    ] {
+        let error = result.unwrap_err().to_string();
+        assert!(error.contains("only supports level 4"), "{error}");
+    }
 }
 
 #[tokio::test]
@@ -130,7 +161,7 @@ async fn rejected_checkpoint_raises_an_alarm_until_raft_gives_up() {
         meta: Default::default(),
         snapshot: CheckpointData::Local(checkpoints.create(&state).unwrap()),
     };
-    let mut connection = connect(Purpose::Checkpoint).await;
+    let mut connection = connect(Purpose::Checkpoint, NEWEST).await;
     let alarms = connection.alarms.clone();
     let watched = alarms.clone();
     let cancel = async move {

@@ -2,9 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use anneal_proto::peer::v1::{
-    IdentifyRequest, Roster as RosterMessage, admission_client::AdmissionClient,
-};
+use anneal_proto::peer::v1::{IdentifyRequest, admission_client::AdmissionClient};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
@@ -26,21 +24,15 @@ const TLS_ALERT: [u8; 2] = [21, 3];
 pub struct PeerInfo {
     pub cluster_id: String,
     pub member_id: u64,
-    /// A number that changes each time the peer's process starts. 0 if the peer's release does not
-    /// report the number.
+    /// A number that changes each time the peer's process starts.
     pub process: u64,
     /// A fingerprint of the peer's machine. Cloned machines can share a host id, and the
-    /// fingerprint tells them apart. Only set by `identify`.
+    /// fingerprint tells them apart.
     pub machine: String,
-    /// Whether the peer's cluster has a leader. Only set by `identify`.
+    /// Whether the peer's cluster has a leader.
     pub has_leader: bool,
-    /// Whether the peer's cluster is paused. Only set by `identify`.
+    /// Whether the peer's cluster is paused.
     pub is_paused: bool,
-    /// The peer's roster: a list of all members, with the address of each member and the Raft vote
-    /// and log index that it has acknowledged.
-    ///
-    /// `None` in the result of `identify`, or if the peer's release is too old to send a roster.
-    pub roster: Option<RosterMessage>,
 }
 
 /// Requests the identity of the member at `address` without sending a roster.
@@ -57,7 +49,6 @@ pub async fn identify(channels: &Channels, address: &str) -> Result<PeerInfo, St
         machine: response.machine,
         has_leader: response.is_led,
         is_paused: response.is_paused,
-        roster: None,
     })
 }
 

@@ -44,20 +44,6 @@ pub enum ProposeError {
         /// Encoded size of the command.
         bytes: usize,
     },
-    /// The command needs a higher feature level and was not proposed. Members on an older release
-    /// would fail to decode the entry and stop.
-    #[error(
-        "the {kind} command requires feature level {needed}, but the cluster is at level \
-         {present}; run `anneal cluster upgrade` first"
-    )]
-    LevelTooLow {
-        /// Name of the command.
-        kind: &'static str,
-        /// Lowest feature level that supports the command.
-        needed: u32,
-        /// Current feature level of the cluster.
-        present: u32,
-    },
     /// The replica has stopped permanently.
     #[error("this member has stopped: {0}")]
     Stopped(String),

@@ -43,10 +43,6 @@ impl ReplicaCluster {
 }
 
 impl Cluster for ReplicaCluster {
-    fn level(&self) -> u32 {
-        self.shared.level().get()
-    }
-
     fn voters(&self) -> Voters {
         Voters(self.membership().get_joint_config().clone())
     }

@@ -1,7 +1,9 @@
 //! Tracks the current leader from this member's point of view.
 //!
 //! An elected member only acts as leader once it has applied an entry from its own term. At that
-//! point it has applied every committed entry and knows the last timestamp in the log.
+//! point it has applied every committed entry and knows the last timestamp in the log. In a cluster
+//! below the oldest live feature level, it must also have raised that level, so no component of a
+//! leader ever works at an older one.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -42,6 +44,16 @@ impl PartialEq for Leadership {
 impl Eq for Leadership {}
 
 impl Leadership {
+    fn begin(id: LeadershipId, shared: &SharedState) -> Self {
+        let base_ms = shared.read(|state| state.position.state_ms);
+        Self {
+            id,
+            nonce: rand::random_range(1..=u64::MAX),
+            since: Instant::now(),
+            base_ms: Arc::new(base_ms.into()),
+        }
+    }
+
     /// Returns the current reading of the state machine's clock, in milliseconds. The clock resumes
     /// from the last timestamp in the log when this member becomes leader, and then advances with
     /// the local monotonic clock.
@@ -79,7 +91,8 @@ pub enum LeadershipView {
     None,
     /// Another member is the leader.
     Follower(LeaderHint),
-    /// This member was elected but has not yet applied an entry from its own term.
+    /// This member was elected but has not yet applied an entry from its own term, or has yet to
+    /// raise the cluster to the oldest live feature level.
     Elected,
     /// This member is the leader and can accept proposals.
     Leading(Leadership),
@@ -106,7 +119,7 @@ impl LeadershipView {
 /// Publishes the current leader in `view`, based on openraft's metrics, until Raft stops.
 ///
 /// openraft's `data_metrics` channel fires for every log entry. This task therefore watches that
-/// channel only while a newly elected leader waits to apply its first entry.
+/// channel only while a newly elected leader waits to become [`LeadershipView::Leading`].
 pub(super) async fn track(
     raft: RaftHandle,
     shared: Arc<SharedState>,
@@ -120,7 +133,10 @@ pub(super) async fn track(
         moves.mark_unchanged();
         let server = servers.borrow_and_update().clone();
         let applied = data.borrow_and_update().last_applied;
-        let observed = ObservedLeader::from_metrics(&server, applied, &roster);
+        let observed = match ObservedLeader::from_metrics(&server, applied, &roster) {
+            ObservedLeader::Leading(_) if !shared.level().is_live() => ObservedLeader::Elected,
+            observed => observed,
+        };
         let is_elected = matches!(observed, ObservedLeader::Elected);
         let next = observed.into_view(&view.borrow(), &shared);
         view.send_if_modified(|view| {
@@ -136,6 +152,32 @@ pub(super) async fn track(
         if alive.is_err() {
             view.send_replace(LeadershipView::None);
             return;
+        }
+    }
+}
+
+/// Waits until Raft has made this member its leader, whatever the feature level is. Returns `None`
+/// if Raft stops.
+///
+/// Only the raise to the oldest live level may use the result, because [`track`] publishes no
+/// leadership before that raise.
+pub(super) async fn until_elected(
+    raft: &RaftHandle,
+    shared: &SharedState,
+    roster: &Roster,
+) -> Option<Leadership> {
+    let mut servers = raft.server_metrics();
+    let mut data = raft.data_metrics();
+    loop {
+        let server = servers.borrow_and_update().clone();
+        let applied = data.borrow_and_update().last_applied;
+        if let ObservedLeader::Leading(id) = ObservedLeader::from_metrics(&server, applied, roster)
+        {
+            return Some(Leadership::begin(id, shared));
+        }
+        tokio::select! {
+            alive = servers.changed() => alive.ok()?,
+            alive = data.changed() => alive.ok()?,
         }
     }
 }
@@ -181,15 +223,7 @@ impl ObservedLeader {
             Self::Elected => LeadershipView::Elected,
             Self::Leading(id) => match previous {
                 LeadershipView::Leading(leadership) if leadership.id == id => previous.clone(),
-                _ => {
-                    let base_ms = shared.read(|state| state.position.state_ms);
-                    LeadershipView::Leading(Leadership {
-                        id,
-                        nonce: rand::random_range(1..=u64::MAX),
-                        since: Instant::now(),
-                        base_ms: Arc::new(base_ms.into()),
-                    })
-                }
+                _ => LeadershipView::Leading(Leadership::begin(id, shared)),
             },
         }
     }

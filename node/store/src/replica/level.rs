@@ -2,8 +2,10 @@
 //!
 //! Replicas only apply entries identically if they all implement the rules of the current level.
 //! The level is therefore raised only to a level that every member supports. Members that are down
-//! count too, since they may come back with any release. See `statemachine/src/level.rs` for the
-//! changes in each level.
+//! count too, since they may come back with any release.
+//!
+//! The raise to [`OLDEST_LIVE`] is the exception. It needs only a quorum, because the cluster serves
+//! nothing until then, and refuses every release that lacks that level.
 
 use std::{
     fmt, io,
@@ -14,11 +16,11 @@ use anneal_proto::peer::v1::MemberAlarm;
 use anneal_statemachine::{
     command::{CommandKind, Settings},
     id::RequestId,
-    level::NEWEST,
+    level::{NEWEST, OLDEST_LIVE},
     outcome::Outcome,
 };
 
-use super::{LeadershipView, ProposeError, Replica, StartError};
+use super::{Leadership, LeadershipView, ProposeError, Replica, StartError, leadership};
 use crate::{codec, network::ClusterLevel, types::Entry};
 
 /// The `[maximum, minimum]` polling interval for automatic upgrades.
@@ -42,7 +44,6 @@ pub struct MemberRelease {
 /// Version and highest supported feature level of a release.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Release {
-    /// Version string. Empty for the first release, which does not report its version.
     pub version: String,
     /// Highest feature level that the release supports.
     pub newest_level: u32,
@@ -131,8 +132,8 @@ fn join_members(members: &[MemberRelease]) -> String {
     members.join("; ")
 }
 
-/// Polling interval while waiting for the feature level to be raised.
-const WAIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// Pause after a failed raise to [`OLDEST_LIVE`].
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 impl Replica {
     /// Returns the cluster's feature level as of the last applied entry.
@@ -172,7 +173,7 @@ impl Replica {
         let _guard = self.inner.membership.lock().await;
         let level = self.next_level().await?;
         if level > self.level().get() {
-            self.propose_level(level).await?;
+            self.propose_level(&self.leading().await?, level).await?;
         }
         Ok(level)
     }
@@ -192,22 +193,22 @@ impl Replica {
         }
     }
 
-    async fn propose_level(&self, level: u32) -> Result<(), RaiseError> {
+    async fn propose_level(&self, leadership: &Leadership, level: u32) -> Result<(), RaiseError> {
         // An older release must not open a log that uses the new feature level. Lock such releases
         // out by raising the data directory's format version before proposing the level. Followers
         // do the same in `prepare_for_levels`.
         let marked = self.inner.shared.format_marker().raise(level);
         marked.map_err(|error| RaiseError::Storage(error.to_string()))?;
-        self.propose(CommandKind::FeatureLevel { level }).await?;
+        let raise = CommandKind::FeatureLevel { level };
+        self.unless_quorum_lost(self.propose_as(leadership, raise))
+            .await?;
         anneal_telemetry::info!(level, "raised the cluster's feature level");
         Ok(())
     }
 
-    /// Proposes the first log entries of a new cluster: its settings, and the newest feature level.
-    ///
-    /// With the settings in the log, replaying the log needs no other input. The level is raised
-    /// immediately because a new cluster has no older release to downgrade to.
-    pub(super) async fn propose_initial_entries(
+    /// Stores the settings of a new cluster in its log, so that replaying the log needs no other
+    /// input.
+    pub(super) async fn propose_initial_settings(
         &self,
         settings: Settings,
     ) -> Result<(), StartError> {
@@ -230,18 +231,13 @@ impl Replica {
                 "failed to store the new cluster's settings; using the built-in defaults"
             );
         }
-        let raised = self.propose_level(NEWEST).await;
-        raised.map_err(|error| failed(error.to_string()))
+        Ok(())
     }
 
     /// Waits until the cluster reaches the highest feature level that this release supports, or
     /// until the timeout expires.
     pub async fn wait_for_newest_level(&self, max_wait: Duration) {
-        let raised = async {
-            while self.level().get() < NEWEST {
-                tokio::time::sleep(WAIT_POLL_INTERVAL).await;
-            }
-        };
+        let raised = self.level().until_at_least(NEWEST);
         let _ = tokio::time::timeout(max_wait, raised).await;
     }
 
@@ -256,17 +252,36 @@ impl Replica {
         // The delay gives the operator time to downgrade to an older release. Skip the delay if the
         // data directory's format version is already too new for older releases, or if the only
         // member is embedded (has no listen address).
-        //
-        // An encrypted directory does not count as too new. Encryption raises the format version on
-        // this member only, so the other members could still be downgraded.
-        let is_encrypted = self.checkpoints().seals().is_on();
-        let format_raised =
-            !is_encrypted && self.inner.shared.format_marker().level() > self.level().get();
+        let format_raised = self.inner.shared.format_marker().level() > self.level().get();
         if format_raised || (is_embedded && nodes.next().is_none()) {
             Some(Duration::ZERO)
         } else {
             after
         }
+    }
+}
+
+/// Raises a cluster that is below [`OLDEST_LIVE`] as soon as this member leads it. Returns once this
+/// member has applied that level, whichever leader has proposed it.
+pub(super) async fn raise_until_live(replica: &Replica) {
+    let shared = &replica.inner.shared;
+    let raise = async {
+        while let Some(leadership) =
+            leadership::until_elected(replica.raft(), shared, replica.roster()).await
+            && !replica.level().is_live()
+        {
+            // The directory of a new cluster has the newest format from the start, so that cluster
+            // skips the levels in between.
+            let level = shared.format_marker().level().max(OLDEST_LIVE);
+            if let Err(error) = replica.propose_level(&leadership, level).await {
+                anneal_telemetry::warn!(%error, "failed to raise the feature level");
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+        }
+    };
+    tokio::select! {
+        () = raise => {}
+        () = replica.level().until_live() => {}
     }
 }
 

@@ -28,9 +28,7 @@ impl Replica {
             target: format!("member {member_id} at {}", node.address).into(),
         };
         match self.propose(kind).await {
-            // `LevelTooLow` is not a failure: the cluster is still at the first release's feature
-            // level, which has no audit log.
-            Ok(_) | Err(ProposeError::LevelTooLow { .. }) => Ok(()),
+            Ok(_) => Ok(()),
             Err(ProposeError::NotLeader(leader)) => Err(MembershipError::NotLeader(leader)),
             Err(error) => Err(MembershipError::Unavailable(error.to_string())),
         }

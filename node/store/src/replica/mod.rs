@@ -57,9 +57,6 @@ pub use level::{MemberRelease, RaiseError, Release, blocking_members};
 pub use machine::{AppliedChanges, RaftMachine};
 pub use member_view::{ClusterView, MemberView, Role};
 pub use propose::{COMMAND_BYTES, Committed, PendingProposal};
-/// The name of [`MemberObservation`] in earlier releases.
-#[doc(hidden)]
-pub use roster::MemberObservation as Sighting;
 pub use roster::{MemberObservation, Promise, RolledBack, Roster};
 pub use rows::{RowReader, Rows};
 pub use server::PeerService;

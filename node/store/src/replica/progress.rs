@@ -41,7 +41,7 @@ impl Replica {
     ///
     /// # Errors
     ///
-    /// Returns an error if the member is unreachable or its release does not support alarms.
+    /// Returns an error if the member is unreachable.
     pub async fn clear_alarm(
         &self,
         member_id: u64,

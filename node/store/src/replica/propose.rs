@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 
 use anneal_statemachine::{
     command::{Command, CommandKind},
-    level::Feature,
     outcome::Outcome,
 };
 use anneal_telemetry::traces;
@@ -91,6 +90,24 @@ impl PendingProposal {
     }
 }
 
+/// Builds the command to append to the log, with a timestamp from `leadership`. A user's request
+/// also records its caller.
+fn build_command(leadership: &Leadership, kind: CommandKind) -> Command {
+    let caller = kind.request().and_then(|_| attribution::current_caller());
+    let kind = match caller {
+        Some(caller) => CommandKind::Audited {
+            caller: caller.into(),
+            trace: traces::current_traceparent().map(Into::into),
+            kind: Box::new(kind),
+        },
+        None => kind,
+    };
+    Command {
+        stamp: leadership.stamp(),
+        kind,
+    }
+}
+
 impl Replica {
     /// Proposes a command and waits until the command is applied. Fails unless this member is the
     /// leader.
@@ -122,10 +139,10 @@ impl Replica {
         self.unless_quorum_lost(pending.committed()).await
     }
 
-    async fn unless_quorum_lost(
+    pub(super) async fn unless_quorum_lost<T>(
         &self,
-        decided: impl Future<Output = Result<Committed, ProposeError>>,
-    ) -> Result<Committed, ProposeError> {
+        decided: impl Future<Output = Result<T, ProposeError>>,
+    ) -> Result<T, ProposeError> {
         tokio::select! {
             biased;
             committed = decided => committed,
@@ -161,8 +178,7 @@ impl Replica {
     ///
     /// # Errors
     ///
-    /// Returns an error if the replica has stopped or the cluster's feature level is too low for
-    /// the command.
+    /// Returns an error if the replica has stopped.
     pub async fn propose_until_applied(
         &self,
         leadership: &Leadership,
@@ -170,11 +186,7 @@ impl Replica {
     ) -> Result<Committed, ProposeError> {
         loop {
             match self.commit_as(leadership, kind.clone()).await {
-                // Give up if the replica has stopped or the cluster's feature level is too low,
-                // because a retry would fail too.
-                Err(error @ (ProposeError::Stopped(_) | ProposeError::LevelTooLow { .. })) => {
-                    return Err(error);
-                }
+                Err(error @ ProposeError::Stopped(_)) => return Err(error),
                 Err(error) => {
                     anneal_telemetry::debug!(%error, "proposal failed; retrying");
                     tokio::time::sleep(PROPOSE_RETRY_DELAY).await;
@@ -189,7 +201,7 @@ impl Replica {
         leadership: &Leadership,
         kind: CommandKind,
     ) -> Result<Committed, ProposeError> {
-        let command = self.build_command(leadership, kind)?;
+        let command = build_command(leadership, kind);
         let deadline = Instant::now() + QUORUM_TIMEOUT;
         loop {
             let pending = self.submit_command(leadership, &command).await?;
@@ -209,41 +221,8 @@ impl Replica {
         leadership: &Leadership,
         kind: CommandKind,
     ) -> Result<PendingProposal, ProposeError> {
-        let command = self.build_command(leadership, kind)?;
+        let command = build_command(leadership, kind);
         self.submit_command(leadership, &command).await
-    }
-
-    /// Builds the command to append to the log. The command gets its timestamp from `leadership`
-    /// and is adapted to the cluster's feature level.
-    fn build_command(
-        &self,
-        leadership: &Leadership,
-        kind: CommandKind,
-    ) -> Result<Command, ProposeError> {
-        let present = self.read(|state| state.feature_level());
-        let needed = kind.since();
-        if needed > present {
-            return Err(ProposeError::LevelTooLow {
-                kind: kind.name(),
-                needed,
-                present,
-            });
-        }
-        let kind = kind.at_level(present);
-        let is_audited = kind.request().is_some() && present >= Feature::AuditLog.since();
-        let by = is_audited.then(attribution::current_caller).flatten();
-        let kind = match by {
-            Some(by) => CommandKind::Audited {
-                caller: by.into(),
-                trace: traces::current_traceparent().map(Into::into),
-                kind: Box::new(kind),
-            },
-            None => kind,
-        };
-        Ok(Command {
-            stamp: leadership.stamp(),
-            kind,
-        })
     }
 
     async fn submit_command(
@@ -271,7 +250,7 @@ impl Replica {
     }
 
     /// Returns this member's leadership, waiting briefly if the member has just been elected.
-    async fn leading(&self) -> Result<Leadership, ProposeError> {
+    pub(super) async fn leading(&self) -> Result<Leadership, ProposeError> {
         use super::LeadershipView as View;
         let mut view = self.leadership();
         let ready = view.wait_for(|view| *view != View::Elected);

@@ -234,20 +234,6 @@ impl Roster {
         })
     }
 
-    /// Records the address of a member that runs an older release. Such a member does not exchange
-    /// rosters, which is how addresses are normally learned.
-    pub fn record_address(&self, member_id: u64, address: &str) -> io::Result<()> {
-        self.modify(|all| {
-            let known = all.entry(member_id).or_default();
-            let before = std::mem::replace(&mut known.address, address.to_owned());
-            if before == address {
-                RosterChange::Unchanged
-            } else {
-                RosterChange::AddressChanged
-            }
-        })
-    }
-
     /// Records the log indexes that members, including the leader itself, have acknowledged during
     /// `leadership`.
     pub fn record_acknowledged(

@@ -10,7 +10,7 @@ use anneal_proto::peer::v1::{
     peer_server::{Peer, PeerServer},
 };
 use futures_util::{Stream, StreamExt};
-use openraft::{alias::SnapshotOf, async_runtime::WatchReceiver, raft::VoteRequest};
+use openraft::{alias::SnapshotOf, raft::VoteRequest};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
@@ -56,8 +56,7 @@ impl PeerService {
         &self,
         request: Request<proto::VoteRequest>,
     ) -> Result<VoteRequest<TypeConfig>, Status> {
-        let own_vote = self.replica.raft().metrics().borrow_watched().vote;
-        codec::peer::read_vote_request(self.validate(request)?, own_vote).map_err(malformed)
+        codec::peer::read_vote_request(self.validate(request)?).map_err(malformed)
     }
 }
 

@@ -292,6 +292,9 @@ impl Replica {
         replica.spawn_until_stopped("the task that compares the members' states", compare);
         let files = super::files::run(replica.clone());
         replica.spawn_until_stopped("the task that fetches and collects files", files);
+        let raising = replica.clone();
+        let raise = tokio::spawn(async move { level::raise_until_live(&raising).await });
+        replica.supervise_finite("the task that raises an old cluster's feature level", raise);
         replica.elect_if_only_voter().await?;
         Ok(replica)
     }
@@ -346,7 +349,7 @@ impl Replica {
         let members = std::collections::BTreeMap::from([(self.member_id(), node)]);
         let initialized = self.raft().initialize(members).await;
         initialized.map_err(|error| failed(error.to_string()))?;
-        self.propose_initial_entries(settings).await
+        self.propose_initial_settings(settings).await
     }
 
     /// Waits until Raft stops and returns the reason, or `None` after a requested shutdown.

@@ -1,10 +1,8 @@
 //! Tests for deployment groups.
 
 use anneal_client::{ResourceName, StackName, Submission};
-use anneal_node::Config;
 
 use super::*;
-use crate::levels::{bootstrap_as_first_release, manual_upgrade_config};
 
 const GROUP: &str = "
 parameters: { script: { type: string, default: one } }
@@ -148,33 +146,6 @@ async fn group_is_listed_as_a_dependent_of_its_config() {
     until_waiting(&heat, &["a", "b", "c"]).await;
     let shown = heat.get(&format!("{}/resources/script", heat.root)).await;
     assert_eq!(shown["resource"]["required_by"], json!(["deploy"]));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn group_that_was_stored_as_a_single_resource_stays_one() {
-    let directory = tempfile::tempdir().unwrap();
-    bootstrap_as_first_release(directory.path()).await;
-    let world = TestServer::with(|config| {
-        *config = Config {
-            capacity: config.capacity,
-            ..manual_upgrade_config(directory.path(), &[])
-        };
-    })
-    .await;
-    let silent = format!("{LITERAL}\n      signal_transport: NO_SIGNAL");
-    let policy = "    update_policy: { rolling_update: { max_batch_size: 2 } }\n";
-    let group = GROUP.replace(policy, "").replace("SERVERS", &silent);
-    let body = json!({ "template": template(&group) });
-    let heat = Heat::create_on(world, body.clone()).await;
-    heat.until("CREATE_COMPLETE").await;
-    let before = heat.list(&heat.root, "physical_resource_id").await;
-    heat.world.client.upgrade().await.unwrap();
-    heat.update(&heat.root, body).await;
-    assert_eq!(heat.list(&heat.root, "physical_resource_id").await, before);
-    let all = heat
-        .get(&format!("{}/resources?nested_depth=1", heat.root))
-        .await;
-    assert_eq!(all["resources"].as_array().unwrap().len(), 3, "{all}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

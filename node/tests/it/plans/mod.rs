@@ -8,7 +8,6 @@ mod consent;
 mod credentials;
 mod data_sources;
 mod heat;
-mod levels;
 mod outputs;
 mod protection;
 mod random;
@@ -76,11 +75,7 @@ impl PreviewedChange {
 
 impl Fixture {
     async fn new() -> Self {
-        Self::configured(|_| {}).await
-    }
-
-    async fn configured(settings: impl FnOnce(&mut Config)) -> Self {
-        Self::with_registry(Registry::built_in(&Companion::this_program()), settings).await
+        Self::with_registry(Registry::built_in(&Companion::this_program()), |_| {}).await
     }
 
     /// Starts a member with the types of `registry` and of the fake cloud.

@@ -1,6 +1,6 @@
 //! The stored form of each message.
 //!
-//! FROZEN: these strings are a storage format, and every member must write the same bytes when it
+//! These strings are a storage format, and every member must write the same bytes when it
 //! replays an old log. Never reword them. To change the text that users see, edit the catalog.
 
 use crate::event_kind::EventKind::{self, *};

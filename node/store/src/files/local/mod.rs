@@ -13,7 +13,7 @@ use std::{
 };
 
 use anneal_seal::Seals;
-use anneal_statemachine::level::Feature;
+use anneal_statemachine::level::OLDEST_LIVE;
 use bytes::Bytes;
 use tempfile::NamedTempFile;
 use tokio::sync::watch;
@@ -147,8 +147,7 @@ impl LocalFiles {
         if !*is_created {
             // An older release would neither replicate, encrypt nor back up the files. A lagging
             // member can receive files before it has applied the new feature level.
-            let level = Feature::StoredDirectories.since();
-            self.format_marker.raise(level)?;
+            self.format_marker.raise(OLDEST_LIVE)?;
             self.layout.create(&self.seals)?;
             *is_created = true;
         }

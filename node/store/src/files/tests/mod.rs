@@ -13,7 +13,6 @@ use std::{
 };
 
 use anneal_seal::{Master, Seals};
-use anneal_statemachine::level::NEWEST;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -35,10 +34,6 @@ struct FakeCluster {
 }
 
 impl Cluster for FakeCluster {
-    fn level(&self) -> u32 {
-        NEWEST
-    }
-
     fn voters(&self) -> Voters {
         lock(&self.voters).clone()
     }
