@@ -29,8 +29,8 @@ def tool_accepts(tool: str, released: Json, current: Json) -> bool:
 
 
 def check(api: Json, tool: str, released_json: Path, current_json: Path) -> bool:
-    released = Surface(Workspace(released_json), api["public"], api["internal"])
-    current = Surface(Workspace(current_json), api["public"], api["internal"])
+    released = Surface(Workspace(released_json), api["public"], api["internal"] + api["breaks"]["removed"], api["only"])
+    current = Surface(Workspace(current_json), api["public"], api["internal"], api["only"])
     comparison = Comparison(released, current)
     problems = [*comparison.changed_types(), *comparison.new_exhaustive_types(api["extensible"], api["exhaustive"])]
     comparison.allow_new_fields(api["extensible"])

@@ -12,6 +12,7 @@ Item = dict[str, Json]
 FORMAT_VERSION = 61
 # The fields that hold an id or a list of ids.
 ID_FIELDS = {"id", "parent", "items", "fields", "variants", "impls", "implementations"}
+HIDDEN = {"other": "#[doc(hidden)]"}
 
 
 class ApiError(Exception):
@@ -77,7 +78,7 @@ class Workspace:
         return self.items.get(item_id)
 
     def exports(self, module_id: int, prefix: str) -> Iterator[tuple[str, int]]:
-        """Yields every path below a module that another crate can import, with the id of its item."""
+        """Yields every documented path below a module, with the id of its item."""
         for name, item_id in self._names(module_id):
             path = f"{prefix}::{name}"
             if item_id in self.items and kind(self.items[item_id]) == "module":
@@ -88,7 +89,7 @@ class Workspace:
     def _names(self, module_id: int) -> list[tuple[str, int]]:
         named, globbed = [], []
         for item in (self.items[item_id] for item_id in body(self.items[module_id])["items"]):
-            if item["visibility"] != "public":
+            if item["visibility"] != "public" or HIDDEN in item["attrs"]:
                 continue
             if kind(item) != "use":
                 named.append((item["name"], item["id"]))

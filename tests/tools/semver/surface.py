@@ -4,9 +4,7 @@ import itertools
 from collections.abc import Iterable, Iterator
 from fnmatch import fnmatchcase
 
-from link import FORMAT_VERSION, ApiError, Item, Json, Workspace, body, kind
-
-HIDDEN = {"other": "#[doc(hidden)]"}
+from link import FORMAT_VERSION, HIDDEN, ApiError, Item, Json, Workspace, body, kind
 
 
 def matches(path: str, patterns: Iterable[str]) -> bool:
@@ -39,8 +37,9 @@ def mentioned_ids(value: Json) -> Iterator[int]:
 class Surface:
     """The items that `public` names, and every type that their signatures expose."""
 
-    def __init__(self, workspace: Workspace, public: list[str], internal: list[str]) -> None:
+    def __init__(self, workspace: Workspace, public: list[str], internal: list[str], only: dict[str, list[str]]) -> None:
         self.workspace = workspace
+        self._remove_hidden_methods()
         self.exports = [export for name, root in workspace.roots.items() for export in workspace.exports(root, name)]
         for pattern in public:
             if not any(fnmatchcase(path, pattern) for path, _ in self.exports):
@@ -49,7 +48,7 @@ class Surface:
         roots = [(path, item_id) for path, item_id in self.exports if matches(path, public)]
         for path, item_id in roots:
             if item := workspace.require(item_id):
-                self._remove_methods(item, path, internal)
+                self._remove_members(item, path, internal, only.get(path))
         self.ids: set[int] = set()
         pending = [item_id for _, item_id in roots]
         while pending:
@@ -70,12 +69,21 @@ class Surface:
         has_public_path = {item_id for path, item_id in selected if matches(path, public_crates)}
         self.paths = [(path, item_id) for path, item_id in selected if item_id not in has_public_path or matches(path, public_crates)]
 
-    def _remove_methods(self, item: Item, path: str, patterns: list[str]) -> None:
-        for block in self.children(item):
-            if kind(block) == "impl" and body(block)["trait"] is None:
-                for method in list(self.children(block)):
-                    if matches(f"{path}::{method['name']}", patterns):
-                        self.remove(block, method)
+    def _remove_hidden_methods(self) -> None:
+        """Hidden fields and variants stay, because they decide which literals and patterns compile."""
+        for item in self.workspace.items.values():
+            for child in list(self.children(item)):
+                if HIDDEN in child["attrs"] and kind(child) not in ("struct_field", "variant"):
+                    self.remove(item, child)
+
+    def _remove_members(self, item: Item, path: str, internal: list[str], kept: list[str] | None) -> None:
+        """Removes the fields, variants and methods that are internal, or that `kept` does not list."""
+        for child in list(self.children(item)):
+            if kind(child) == "impl":
+                if body(child)["trait"] is None:
+                    self._remove_members(child, path, internal, kept)
+            elif matches(f"{path}::{child['name']}", internal) or (kept is not None and child["name"] not in kept):
+                self.remove(item, child)
 
     def children(self, item: Item) -> Iterator[Item]:
         return (self.workspace.items[child] for ids in child_lists(item) for child in ids if child in self.workspace.items)
@@ -102,8 +110,7 @@ class Surface:
         index: dict[int, Item] = {}
 
         def copy(item: Item) -> None:
-            # A released name stays valid as a hidden alias, so hidden items are compared too.
-            index[item["id"]] = {**item, "attrs": [attribute for attribute in item["attrs"] if attribute != HIDDEN]}
+            index[item["id"]] = item
             for ids in child_lists(item):
                 ids[:] = [item_id for item_id in ids if item_id in items]
             for child in self.children(item):
