@@ -68,11 +68,6 @@ impl Allowance {
         Self(Some(Arc::new(approve)), None)
     }
 
-    #[doc(hidden)]
-    pub fn asked_of(approve: impl Fn(usize) -> bool + Send + Sync + 'static) -> Self {
-        Self::from_fn(approve)
-    }
-
     /// Requests `bytes` of additional memory, and returns whether the request was approved.
     pub fn grants(&self, bytes: usize) -> bool {
         self.0.as_ref().is_none_or(|approve| approve(bytes))
@@ -136,8 +131,6 @@ impl Limits {
     /// The highest supported value of [`nesting`](Self::nesting). Parsing recurses to this depth
     /// and must fit on a default-sized thread stack.
     pub const MAX_NESTING: usize = 1024;
-    #[doc(hidden)]
-    pub const NESTING_MOST: usize = Self::MAX_NESTING;
 
     /// Returns the limit on the total number of resources inside nested templates and groups.
     ///

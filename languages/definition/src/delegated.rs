@@ -31,11 +31,6 @@ impl Delegated {
         serde_json::from_value(values.get(NAME)?.value.clone()).ok()
     }
 
-    #[doc(hidden)]
-    pub fn kept(values: &ParameterValues) -> Option<Self> {
-        Self::from_parameters(values)
-    }
-
     /// Returns whether the credentials expire with the caller's login.
     pub fn is_temporary(&self) -> bool {
         self.config.get(TOKEN_KEY).is_some()

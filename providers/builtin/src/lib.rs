@@ -41,11 +41,6 @@ pub use anneal_provider_core::{
     nearest, own_id, physical_name, shown_id, signal_token, signalled_instance, token_digest,
     truncate, value, without_credentials,
 };
-#[doc(hidden)]
-pub use anneal_provider_core::{
-    Attention, Certain, Checked, DoubleType, Heard, Lenders, Lent, Made, Plan, Recorded, Verdict,
-    Wanted,
-};
 pub use command::CommandProvider;
 pub use files::{DirectoryProvider, FileProvider};
 pub use heat::{

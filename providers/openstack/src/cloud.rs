@@ -190,7 +190,7 @@ pub(crate) fn format_names(names: &[String]) -> String {
 
 /// Formats a project and region, for example as `project 1f3a, region RegionOne`. The string is
 /// saved with each object as [`ObjectRecord::place`](crate::object::ObjectRecord::place). The
-/// format must not change, because older engines (release 0.1.1) compare the exact string.
+/// format must not change, because a record without a location is compared by this string.
 pub(crate) fn description(project: Option<&str>, configured_region: Option<&str>) -> String {
     format!(
         "project {}, region {}",

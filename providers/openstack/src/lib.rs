@@ -35,8 +35,6 @@ use object::ResourceType;
 
 pub use orchestration::Orchestration;
 pub use provider::OpenStackProvider;
-#[doc(hidden)]
-pub use tenant::TokenIdentity as Holder;
 pub use tenant::{Keystone, TokenIdentity};
 
 /// Returns every resource type that the provider implements.

@@ -85,11 +85,6 @@ impl OpenStackProvider {
         provider
     }
 
-    #[doc(hidden)]
-    pub fn for_tenants_of(keystone: &Keystone) -> Self {
-        Self::with_keystone(keystone)
-    }
-
     fn kind(&self, type_name: &str) -> Result<(&dyn ResourceType, &TypeSchema), Failure> {
         let kind = self.kinds.get(type_name);
         let schema = self.schemas.iter().find(|schema| schema.name == type_name);

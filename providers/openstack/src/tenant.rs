@@ -189,11 +189,6 @@ impl Keystone {
         })
     }
 
-    #[doc(hidden)]
-    pub fn of_cloud(name: &str) -> Result<Self, String> {
-        Self::from_cloud(name)
-    }
-
     /// Validates a token. Returns `None` if the token is invalid, expired or not scoped to a
     /// project.
     ///
@@ -209,11 +204,6 @@ impl Keystone {
         let holder = description.as_ref().and_then(parse_token);
         cache_insert(&self.identities, key, holder.clone());
         Ok(holder)
-    }
-
-    #[doc(hidden)]
-    pub async fn whose(&self, token: &str) -> Result<Option<TokenIdentity>, String> {
-        self.validate_token(token).await
     }
 
     /// Returns the ID of a trust that delegates the token's roles to the trustee, creating the

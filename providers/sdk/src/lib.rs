@@ -12,7 +12,6 @@
 #[doc(hidden)]
 pub mod activity;
 pub mod agent;
-mod aliases;
 pub mod blocking;
 pub mod call;
 pub mod command_log;
@@ -60,7 +59,6 @@ pub mod truncate;
 pub mod value;
 pub mod wait;
 
-pub use aliases::*;
 /// Encryption key types. `Seals` holds the keys in [`CallContext::seals`], and `WriteKey` is the
 /// write-only key for child processes.
 pub use anneal_seal::{Seals, WriteKey};
