@@ -36,7 +36,6 @@ mod record;
 mod stack;
 mod symbolic;
 mod term;
-pub mod trace;
 
 pub use data::stored_json;
 pub use encode::is_hcl_body;

@@ -65,13 +65,6 @@ pub struct Output {
     pub sensitive: bool,
 }
 
-impl Output {
-    /// Parses the value. Very large or precise numbers lose digits.
-    pub fn rounded_value(&self) -> Json {
-        serde_json::from_str(self.value.get()).unwrap_or_default()
-    }
-}
-
 /// A `resource` or `data` block with all of its instances.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Resource {
@@ -174,14 +167,6 @@ impl Instance {
         let attributes = self.attributes.as_ref();
         let values = attributes.and_then(|it| serde_json::from_str(it.get()).ok());
         values.unwrap_or_default()
-    }
-
-    /// Returns the names of the top-level attributes that are sensitive or contain a sensitive
-    /// value.
-    pub fn sensitive(&self) -> Vec<&str> {
-        let paths = self.sensitive_attributes.as_array().into_iter().flatten();
-        let first = paths.filter_map(|path| path.get(0)?.get("value")?.as_str());
-        first.collect()
     }
 }
 

@@ -4,27 +4,22 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anneal_provider_core::{
-    BootTime, Companion, Hosts, PluginPeers, Provider, Values, default_host_dir,
-};
+use anneal_provider_core::{BootTime, Companion, Hosts, PluginPeers, Provider, default_host_dir};
 use async_trait::async_trait;
 use serde_json::Value as Json;
 use tokio::sync::watch;
 
-use super::offline::{PluginTypes, upgrade_foreign_state};
+use super::offline::PluginTypes;
 use super::router::Router;
 use super::{PluginProvider, base_schema, describe_type};
 use crate::builtin::{self, BuiltinProvider};
 use crate::install::{
     Address, Constraint, ProviderSources, SelectedProvider, choose, offer, requested_file,
 };
-use crate::portable::PortableState;
 use crate::provision::{self, Provisioners};
 use crate::reserved::BUILTIN_PROGRAM;
-use crate::schema::Schema;
 use crate::session::Sessions;
 use crate::supervisor;
-use crate::value::{Value, ValueExt as _};
 
 /// Installs and runs Terraform provider plugins.
 #[derive(Clone)]
@@ -69,65 +64,6 @@ impl TerraformProviders {
     pub fn with_provisioners(mut self, provisioners: Arc<dyn Provisioners>) -> Self {
         self.provisioners = Some(provisioners);
         self
-    }
-
-    /// Returns the schema of a type in a [selected](Hosts::choose) provider, or `None` if the
-    /// provider has no such type. The type is named as in templates.
-    ///
-    /// # Errors
-    ///
-    /// Returns a user-facing error message if the schema cannot be loaded.
-    pub async fn schema(
-        &self,
-        program: &Json,
-        type_name: &str,
-    ) -> Result<Option<Arc<Schema>>, String> {
-        if program == BUILTIN_PROGRAM {
-            return Ok(builtin::schema(type_name).ok());
-        }
-        let program = self.hosted.program(program).await;
-        let program = program.map_err(|failure| failure.message)?;
-        let schema = program.schema(type_name);
-        schema.map_err(|failure| failure.message)
-    }
-
-    /// Returns the configuration schema of a selected provider.
-    ///
-    /// # Errors
-    /// Returns a user-facing message if the schema cannot be loaded.
-    pub async fn config_schema(&self, program: &Json) -> Result<Arc<Schema>, String> {
-        if program == BUILTIN_PROGRAM {
-            return Ok(Arc::default());
-        }
-        let program = self.hosted.program(program).await;
-        let program = program.map_err(|failure| failure.message)?;
-        let schema = program.config_schema();
-        schema.map_err(|failure| failure.message)
-    }
-
-    /// Upgrades an object's state to the provider's current schema.
-    ///
-    /// # Errors
-    /// Returns a user-facing message if the upgrade fails, usually because a newer provider version
-    /// wrote the state.
-    pub async fn upgraded(
-        &self,
-        program: &Json,
-        type_name: &str,
-        known: &PortableState,
-    ) -> Result<Values, String> {
-        if program == BUILTIN_PROGRAM {
-            let schema = builtin::schema(type_name).map_err(|failure| failure.message)?;
-            let state =
-                Value::from_state(known.attributes.as_bytes(), &schema.block.implied_type());
-            let state = state.map_err(|error| error.to_string())?.to_json();
-            return serde_json::from_value(state).map_err(|error| error.to_string());
-        }
-        let program = self.hosted.program(program).await;
-        let program = program.map_err(|failure| failure.message)?;
-        let upgraded =
-            upgrade_foreign_state(&self.hosted.sessions, &program, type_name, known).await;
-        upgraded.map_err(|failure| failure.message)
     }
 }
 

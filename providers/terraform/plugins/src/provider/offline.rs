@@ -13,19 +13,18 @@ use async_trait::async_trait;
 
 use super::reuse::ReusedConnection;
 use crate::client::Client;
-use crate::diagnostics::{error_summary, errors, format_diagnostic};
+use crate::diagnostics::{errors, format_diagnostic};
 use crate::digest::digest;
 use crate::installed::{InstalledPlugin, split_type_name};
 use crate::plan::property_path;
-use crate::portable::PortableState;
 use crate::provider::{PluginProvider, describe_type};
 use crate::relative_paths;
 use crate::resource::CLIENT_CAPABILITIES;
 use crate::schema::Schema;
-use crate::session::{CallEnvironment, Sessions};
+use crate::session::CallEnvironment;
 use crate::typed::configuration;
 use crate::value::{Value, ValueExt as _};
-use crate::wire::{RawState, UpgradeResourceStateRequest, ValidateConfigRequest};
+use crate::wire::ValidateConfigRequest;
 
 /// Timeout for validating the properties of a single resource.
 const VALIDATE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -116,46 +115,6 @@ impl PluginTypes {
                 })),
         });
         Ok(problems.collect())
-    }
-}
-
-/// Upgrades a state written by another tool or cluster to the provider's current schema.
-pub(crate) async fn upgrade_foreign_state(
-    sessions: &Sessions,
-    program: &InstalledPlugin,
-    type_name: &str,
-    known: &PortableState,
-) -> Result<Values, Failure> {
-    let refused = |reason: String| Failure::refused(format!("{}: {reason}", program.name));
-    let schema = program.schema(type_name)?;
-    let schema = schema.ok_or_else(|| refused(format!("the provider has no type {type_name}")))?;
-    if known.schema_version > schema.version {
-        return Err(refused(
-            "the state was written by a newer version of this provider; select that version"
-                .to_owned(),
-        ));
-    }
-    let client = sessions
-        .unconfigured(&CallEnvironment::for_preview(), program)
-        .await?;
-    let request = UpgradeResourceStateRequest {
-        type_name: type_name.to_owned(),
-        version: known.schema_version,
-        raw_state: Some(RawState {
-            json: known.attributes.clone().into(),
-            ..RawState::default()
-        }),
-    };
-    let response = client.upgrade_state(&request).await;
-    let response = response.map_err(|error| refused(error.to_string()))?;
-    if let Some(provider_error) = error_summary(&response.diagnostics) {
-        return Err(refused(provider_error));
-    }
-    let of = schema.block.implied_type();
-    let state = Value::from_wire(response.upgraded_state.as_ref(), &of);
-    match state.map_err(|error| refused(error.to_string()))?.to_json() {
-        serde_json::Value::Object(values) => Ok(values),
-        _ => Err(refused("the state is empty".to_owned())),
     }
 }
 

@@ -27,7 +27,6 @@ fn state_round_trip_preserves_large_numbers() {
         let resource = &state.resources[0];
         assert_eq!(resource.address(), "module.net.aws_subnet.a");
         let instance = &resource.instances[0];
-        assert_eq!(instance.sensitive(), ["id"]);
         let key = instance.index_key.as_ref();
         assert_eq!(
             address(resource.module.as_deref(), "aws_subnet", "a", key),
