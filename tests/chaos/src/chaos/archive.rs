@@ -61,18 +61,12 @@ impl Run {
     /// Saves the events of deleted stacks. The cluster retains them for a limited number of stacks,
     /// which a long run can exceed.
     pub(super) async fn archive_deleted_stacks(&mut self) {
-        if self.settings.released.is_none() {
-            // A failure is harmless: the next call lists the same stacks again.
-            let _ = self.list_stack_events(true).await;
-        }
+        // A failure is harmless: the next call lists the same stacks again.
+        let _ = self.list_stack_events(true).await;
     }
 
-    /// Saves all events up to the current log index for the checkers. Does nothing if the run uses
-    /// the previous release's binary, which discards the events of deleted stacks.
+    /// Saves all events up to the current log index for the checkers.
     pub(super) async fn archive_history(&mut self) {
-        if self.settings.released.is_some() {
-            return;
-        }
         let began = Instant::now();
         loop {
             match self.try_archive_history().await {

@@ -155,13 +155,11 @@ fn check_era(evidence: &Evidence, journal: &[Record], results: &mut CheckResults
         }
         None => results.unarchived_eras += 1,
     }
-    if evidence.consent.is_required {
-        let audit = audit_deletions(journal, &evidence.consent.given, events.values().copied());
-        for (reason, count) in audit.justified {
-            *results.deletions.entry(reason.to_owned()).or_default() += count;
-        }
-        results.add_violations("deleted without consent", audit.violations);
+    let audit = audit_deletions(journal, &evidence.consents, events.values().copied());
+    for (reason, count) in audit.justified {
+        *results.deletions.entry(reason.to_owned()).or_default() += count;
     }
+    results.add_violations("deleted without consent", audit.violations);
     let (committed, revision_gaps) = revisions(&evidence.watches);
     let changes = changes(&evidence.operations, &committed);
     results.add_violations("assigned too late", stale_assignments(journal, &changes));

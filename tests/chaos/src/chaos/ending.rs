@@ -119,8 +119,7 @@ impl Run {
             |ns: u64| now_us.saturating_sub((now_ns.saturating_sub(ns) + SLACK_NS) / 1000);
         let operations = self.evidence.operations.iter();
         let given = operations.filter_map(|op| op.consent(wall_us(op.called_ns)));
-        self.evidence.consent.given.extend(given);
-        self.evidence.consent.is_required = self.settings.released.is_none();
+        self.evidence.consents.extend(given);
     }
 
     /// Returns the intervals in which members may have restarted, on the monotonic clock.

@@ -28,17 +28,6 @@ const ARCHIVE: &str = "archive.jsonl";
 const CONSENT: &str = "consent.jsonl";
 const REBOOTSTRAP: &str = "rebootstrap.jsonl";
 
-/// The data for checking that Anneal deleted objects only with permission from a client.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ConsentEvidence {
-    /// Whether a deletion without consent is a violation. False if the cluster starts on the
-    /// previous release, which repairs drift without asking for consent.
-    pub is_required: bool,
-    /// Every permission to delete objects that was given during the run. A client, or the harness
-    /// itself, gives permission by submitting a change or an approval.
-    pub given: Vec<Consent>,
-}
-
 /// All recordings of a run, which are the input to the checkers.
 #[derive(Clone, Debug, Default)]
 pub struct Evidence {
@@ -55,13 +44,13 @@ pub struct Evidence {
     /// The stacks and log index range for which the harness downloaded all events. None of these
     /// events may be missing from `watches`.
     ///
-    /// `None` in runs that use the previous release's binary.
+    /// `None` if the events could not be downloaded.
     pub archive: Option<Archive>,
     /// Intervals in which members may have restarted.
     pub restarts: Vec<Restart>,
-    /// The recorded requests that gave Anneal permission to delete objects. The checkers compare
-    /// them with the actual deletions.
-    pub consent: ConsentEvidence,
+    /// Every permission to delete objects that a client or the harness gave, by submitting a change
+    /// or an approval. The checkers compare the permissions with the actual deletions.
+    pub consents: Vec<Consent>,
     /// The journal of the simulated cloud.
     pub journal: Vec<Record>,
     /// The clusters that were destroyed earlier in this run. Each entry has the data recorded from
@@ -99,7 +88,7 @@ impl Evidence {
         write(&dir.join(WATCHES), &self.watches)?;
         write(&dir.join(ARCHIVE), self.archive.as_slice())?;
         write(&dir.join(RESTARTS), &self.restarts)?;
-        write(&dir.join(CONSENT), std::slice::from_ref(&self.consent))?;
+        write(&dir.join(CONSENT), &self.consents)?;
         for (number, (evidence, rebootstrap)) in self.ended.iter().enumerate() {
             let dir = era_dir(dir, number);
             fs::create_dir_all(&dir)?;
@@ -132,8 +121,8 @@ impl Evidence {
 
     fn read_era(dir: &Path) -> Result<Self, String> {
         Ok(Self {
-            archive: read_optional(&dir.join(ARCHIVE))?,
-            consent: read_optional(&dir.join(CONSENT))?.unwrap_or_default(),
+            archive: read(&dir.join(ARCHIVE))?.pop(),
+            consents: read(&dir.join(CONSENT))?,
             operations: read(&dir.join(OPERATIONS))?,
             local: read(&dir.join(LOCAL))?,
             samples: read(&dir.join(SAMPLES))?,
@@ -159,16 +148,6 @@ fn write<T: Serialize>(path: &Path, records: &[T]) -> std::io::Result<()> {
     file.flush()
 }
 
-/// Reads a file with at most one record. Returns `None` if the file is missing, because older
-/// versions of the harness did not write it.
-fn read_optional<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, String> {
-    if path.exists() {
-        Ok(read(path)?.pop())
-    } else {
-        Ok(None)
-    }
-}
-
 fn read<T>(path: &Path) -> Result<Vec<T>, String>
 where
     T: DeserializeOwned + for<'de> Deserialize<'de>,
@@ -188,7 +167,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::checker::{End, Event, Scope, StackSummary, Start, WatchMessage};
+    use crate::checker::{ConsentScope, End, Event, Scope, StackSummary, Start, WatchMessage};
 
     #[test]
     fn saved_evidence_round_trips() {
@@ -227,10 +206,12 @@ mod tests {
             watches: vec![recording],
             archive: Some(Archive::default()),
             restarts: vec![(5, 6)],
-            consent: ConsentEvidence {
-                is_required: true,
-                given: Vec::new(),
-            },
+            consents: vec![Consent {
+                stack: "s".to_owned(),
+                scope: ConsentScope::Stack,
+                at_us: 7,
+                index: Some(8),
+            }],
             ended: vec![(
                 Evidence::default(),
                 Rebootstrap {
@@ -252,7 +233,7 @@ mod tests {
         assert_eq!(loaded.watches, evidence.watches);
         assert_eq!(loaded.archive, evidence.archive);
         assert_eq!(loaded.restarts, evidence.restarts);
-        assert_eq!(loaded.consent, evidence.consent);
+        assert_eq!(loaded.consents, evidence.consents);
         assert_eq!(loaded.ended[0].1, evidence.ended[0].1);
     }
 }

@@ -90,11 +90,8 @@ impl Run {
         loop {
             let mut reply = self.client.check(&RequestId::fresh(), stack).await?;
             drifts.append(&mut reply.drifts);
-            let timed_out = |failure: &v1::CheckFailure| match failure.code.as_str() {
-                // Members before 0.2.0 send no error codes, so match on the message.
-                "" => failure.message.contains("timed out"),
-                code => code == anneal_client::codes::READ_TIMED_OUT,
-            };
+            let timed_out =
+                |failure: &v1::CheckFailure| failure.code == anneal_client::codes::READ_TIMED_OUT;
             let retry = self.settings.writes_per_step.is_some()
                 && attempts < CHECK_ATTEMPTS
                 && reply.failures.iter().any(timed_out);

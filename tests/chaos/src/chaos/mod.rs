@@ -40,7 +40,7 @@ mod watch;
 
 pub use checks::{CheckResults, check_evidence};
 pub use era::Rebootstrap;
-pub use evidence::{ConsentEvidence, Evidence};
+pub use evidence::Evidence;
 pub use failure::Failure;
 pub use faults::{FaultKind, PlannedFault, Requirement, all, plan, rolling};
 pub use openstack::ServerSpec;

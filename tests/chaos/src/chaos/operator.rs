@@ -81,8 +81,6 @@ impl Operator<'_> {
 
     /// Approves the stack's actions that are waiting for approval, up to `MAX_APPROVED_ACTIONS`.
     pub async fn approve(&self, stack: &v1::Stack) -> Vec<Intervention> {
-        // Return early if no action is waiting for approval. Members of the previous release always
-        // report zero, so they never receive the RPCs below, which they do not implement.
         if stack.held == 0 {
             return Vec::new();
         }

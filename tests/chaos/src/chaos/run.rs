@@ -189,13 +189,11 @@ impl Run {
             Some(_) => settings.builds()?.0,
             None => Build::current(),
         };
-        // The released build supports neither TLS nor encryption at rest.
-        let is_secure = settings.released.is_none();
         let openstack = OpenStackTarget::start(&host, settings.openstack.clone()).await?;
         let plugins = Plugins::with(&settings.provider).map_err(|error| error.to_string())?;
         let variables = [openstack.cloud.variables.clone(), plugins.variables()].concat();
         let cluster = AssertUnwindSafe(|| {
-            let mut cluster = Cluster::start_as(build, network, is_secure, variables, size, &flags);
+            let mut cluster = Cluster::start_as(build, network, true, variables, size, &flags);
             for _ in 0..learners {
                 cluster.add(&[flags.as_slice(), &["--learner"]].concat());
             }
@@ -207,8 +205,7 @@ impl Run {
             ConfigurationTarget::start(&settings.cloud, cluster.dir(), &host).await?;
         let outside = CloudConfig {
             url: cloud.url().to_owned(),
-            // The released build does not support Terraform providers.
-            has_provider: settings.released.is_none(),
+            has_provider: true,
         };
         let client = cluster.connector().client(CALL_TIMEOUT)?;
         Ok(Self {
@@ -262,18 +259,13 @@ impl Run {
             self.histories.push(load.history());
             tasks.push(tokio::spawn(load.run(pacer.quota())));
         }
-        match self.settings.released {
-            Some(_) => self
-                .histories
-                .push(Arc::new(Mutex::new(StackHistory::new(LARGE)))),
-            // Start the OpenStack and Terraform clients only if no member runs the previous
-            // release. That release does not support Terraform configurations or some of the
-            // OpenStack types.
-            None => {
-                tasks.extend(self.load_openstack(pacer)?);
-                tasks.extend(self.load_configurations(pacer)?);
-            }
+        if self.settings.released.is_some() {
+            // The upgrade faults change this stack.
+            let large = StackHistory::new(LARGE);
+            self.histories.push(Arc::new(Mutex::new(large)));
         }
+        tasks.extend(self.load_openstack(pacer)?);
+        tasks.extend(self.load_configurations(pacer)?);
         Ok(tasks)
     }
 

@@ -94,7 +94,7 @@ impl Run {
     /// Records that a request from the harness allows Anneal to delete any object of `stack`.
     /// Without this record, the checker would report those deletions as unauthorized.
     pub(super) fn record_stack_consent(&mut self, stack: &str, at_us: u64, index: u64) {
-        self.evidence.consent.given.push(Consent {
+        self.evidence.consents.push(Consent {
             stack: stack.to_owned(),
             scope: ConsentScope::Stack,
             at_us,
@@ -131,7 +131,7 @@ impl Run {
             }
             self.log(&format!("{kind} {} {resource}", stack.name));
             *self.interventions.entry(kind).or_default() += 1;
-            self.evidence.consent.given.extend(intervention.consent);
+            self.evidence.consents.extend(intervention.consent);
         }
     }
 

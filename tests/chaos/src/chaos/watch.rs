@@ -4,10 +4,6 @@
 //! Watchers record the raw gRPC stream, so that the client library cannot hide ordering errors. One
 //! additional watcher goes through the library, as users do.
 
-use anneal_statemachine::{
-    event::EventKind,
-    message::{Message, stored::legacy},
-};
 use std::time::Duration;
 
 use anneal_client::{
@@ -59,22 +55,7 @@ pub(super) struct Watcher {
     pub(super) idle_connection: Option<Channel>,
 }
 
-/// Returns an event's message code and text, in a form that is the same for all releases.
-///
-/// Members before 0.2.0 send no code, only the text as it is stored. For such events, this function
-/// decodes both values from the stored text.
-fn coded(event: &v1::Event) -> (String, String) {
-    let kind = EventKind::ALL.iter().find(|kind| kind.word() == event.kind);
-    let message = match kind {
-        Some(kind) if event.code.is_empty() => legacy::decode(*kind, &event.text),
-        None if event.kind == "found" => Message::ExternalObjectFound,
-        _ => return (event.code.clone(), event.text.clone()),
-    };
-    (message.code().to_owned(), message.to_string())
-}
-
 pub(super) fn event(event: &v1::Event) -> Event {
-    let (code, text) = coded(event);
     Event {
         index: event.index,
         sequence: event.sequence,
@@ -83,8 +64,8 @@ pub(super) fn event(event: &v1::Event) -> Event {
         stack: event.stack.clone(),
         resource: event.resource.clone(),
         kind: event.kind.clone(),
-        code,
-        text,
+        code: event.code.clone(),
+        text: event.text.clone(),
     }
 }
 

@@ -128,14 +128,12 @@ fn deletion_is_reported_unless_a_client_gave_consent() {
         journal: builder.deletes("i", 10, "o1").build(),
         ..valid_evidence()
     };
-    assert_eq!(failed_checks(&evidence), [""; 0], "consent is not required");
-    evidence.consent.is_required = true;
     assert_eq!(failed_checks(&evidence), ["deleted without consent"]);
 
     let pause = changed(40, StackRequest::Pause, 2, 9);
     assert_eq!(pause.consent(0), None);
     let update = evidence.operations[2].consent(0);
-    evidence.consent.given.extend(update);
+    evidence.consents.extend(update);
     let ruling = check_evidence(&evidence);
     assert_eq!((ruling.exit_code(), ruling.deletions["requested"]), (0, 1));
 }

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use super::{
     super::run::{POLL_INTERVAL, Run},
-    Failure, FaultEvidence, FaultKind, Requirement,
+    Failure, FaultEvidence, FaultKind,
 };
 use anneal_test_harness::copy_all;
 
@@ -27,11 +27,9 @@ pub(super) fn kinds() -> Vec<FaultKind> {
         // Restart a member from an outdated copy of its data directory. The member must refuse to
         // start, because the copy lacks log entries that the member had acknowledged. The harness
         // then replaces the member.
-        FaultKind::new(
-            "restored_copy",
-            &[Requirement::CurrentLevel],
-            |run, hold| Box::pin(run.restored_copy(hold)),
-        ),
+        FaultKind::new("restored_copy", &[], |run, hold| {
+            Box::pin(run.restored_copy(hold))
+        }),
     ]
 }
 

@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use super::{
     super::run::{POLL_INTERVAL, Run},
-    Failure, FaultEvidence, FaultKind, Requirement,
+    Failure, FaultEvidence, FaultKind,
 };
 use anneal_test_harness::Credentials;
 
@@ -16,23 +16,21 @@ const RELOAD_LIMIT: Duration = Duration::from_secs(60);
 
 pub(super) fn kinds() -> Vec<FaultKind> {
     vec![
-        FaultKind::new("new_certificate", &[Requirement::CurrentLevel], |run, _| {
+        FaultKind::new("new_certificate", &[], |run, _| {
             let expected_log = "reloaded the certificates";
             Box::pin(run.renew(Credentials::renew_certificate, expected_log))
         }),
         // Rotate the encryption key. Data encrypted with the previous key stays readable, and each
         // member re-encrypts that data on its next start.
-        FaultKind::new(
-            "new_encryption_key",
-            &[Requirement::CurrentLevel],
-            |run, _| Box::pin(run.renew(Credentials::new_key, "a new encryption key is in use")),
-        ),
+        FaultKind::new("new_encryption_key", &[], |run, _| {
+            Box::pin(run.renew(Credentials::new_key, "a new encryption key is in use"))
+        }),
     ]
 }
 
 impl Run {
-    /// Rotates the credentials and waits until every member logs `expected_log`. Half of the members get
-    /// SIGHUP, and the rest must detect the change themselves.
+    /// Rotates the credentials and waits until every member logs `expected_log`. Half of the
+    /// members get SIGHUP, and the rest must detect the change themselves.
     async fn renew(
         &mut self,
         replace: fn(&Credentials),

@@ -24,11 +24,11 @@ pub(super) fn kinds() -> Vec<FaultKind> {
     vec![
         // Lose every machine except one voter, and recover the cluster from that voter's data
         // directory.
-        FaultKind::new("lose_quorum", &[Requirement::CurrentLevel], |run, hold| {
+        FaultKind::new("lose_quorum", &[Requirement::CurrentBuild], |run, hold| {
             Box::pin(run.lose_quorum(hold))
         }),
         // Lose every machine, and restore the cluster from a backup.
-        FaultKind::new("restore", &[Requirement::CurrentLevel], |run, hold| {
+        FaultKind::new("restore", &[Requirement::CurrentBuild], |run, hold| {
             Box::pin(run.restore(hold))
         }),
     ]

@@ -49,12 +49,10 @@ const EMPTY: &str = "heat_template_version: 2021-04-16\nresources: {}\n";
 /// Free space on the small disk: enough for the member to start.
 const SPARE_BYTES: u64 = 32 << 20;
 
-/// The messages that a member may log on a fatal error. The last entry is the wording used before
-/// 0.2.0.
-const FATAL_ERROR_MESSAGES: [&str; 3] = [
+/// The messages that a member may log on a fatal error.
+const FATAL_ERROR_MESSAGES: [&str; 2] = [
     "this member cannot continue",
     "the member stopped after a fatal error",
-    "this member cannot go on",
 ];
 
 pub(super) fn kinds() -> Vec<FaultKind> {
@@ -108,9 +106,7 @@ impl Run {
     /// Returns how many disk flushes the failpoint has delayed, according to the member's log
     /// output.
     fn count_flush_delays(&self, chosen: usize) -> usize {
-        // Match the prefix "sleep": current members log "sleeping", and members before 0.2.0 log
-        // "sleeps".
-        let pattern = format!("failpoint {FLUSH}: sleep");
+        let pattern = format!("failpoint {FLUSH}: sleeping");
         self.cluster.members[chosen].log().matches(&pattern).count()
     }
 

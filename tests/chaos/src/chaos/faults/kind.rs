@@ -36,8 +36,9 @@ pub enum Requirement {
     Disks,
     /// The previous release's binary, for faults that upgrade or downgrade members.
     Released,
-    /// A cluster that starts at the current feature level.
-    CurrentLevel,
+    /// A run in which every member keeps the current build. Disaster recovery raises the feature
+    /// level, after which no member could run the previous release.
+    CurrentBuild,
     /// The fake OpenStack cloud, which supports fault injection.
     FakeOpenStack,
 }

@@ -20,7 +20,7 @@ use super::{
         run::{HANG_GUARD, Run},
         supervision::is_in_sync,
     },
-    Failure, FaultEvidence, FaultKind, Requirement,
+    Failure, FaultEvidence, FaultKind,
 };
 use anneal_test_harness::cloud::{CallEffect, JournalEvent};
 
@@ -62,9 +62,7 @@ pub(super) fn kinds() -> Vec<FaultKind> {
         ("always_replace", Lie::AlwaysReplace),
     ];
     let kind = |(name, lie): (&'static str, Lie)| {
-        FaultKind::new(name, &[Requirement::CurrentLevel], move |run, _| {
-            Box::pin(run.start_lie(lie))
-        })
+        FaultKind::new(name, &[], move |run, _| Box::pin(run.start_lie(lie)))
     };
     lies.map(kind).into()
 }

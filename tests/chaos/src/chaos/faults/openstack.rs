@@ -15,7 +15,7 @@ use super::{
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Requires the fake OpenStack, because faults are never injected into a real cloud.
-const NEEDS: &[Requirement] = &[Requirement::CurrentLevel, Requirement::FakeOpenStack];
+const NEEDS: &[Requirement] = &[Requirement::FakeOpenStack];
 
 pub(super) fn kinds() -> Vec<FaultKind> {
     vec![

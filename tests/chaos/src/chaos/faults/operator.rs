@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::{
     super::run::{HANG_GUARD, POLL_INTERVAL, Run},
-    Failure, FaultEvidence, FaultKind, Requirement,
+    Failure, FaultEvidence, FaultKind,
 };
 use anneal_test_harness::CommandOutput;
 
@@ -21,13 +21,11 @@ pub(in crate::chaos) const GROWN_VOTERS: usize = 3;
 pub(super) fn kinds() -> Vec<FaultKind> {
     vec![
         // Lose a voter's machine, join a new member, and swap it in with `cluster replace`.
-        FaultKind::new("replace_member", &[Requirement::CurrentLevel], |run, _| {
+        FaultKind::new("replace_member", &[], |run, _| {
             Box::pin(run.replace_member())
         }),
         // Drain a member, wait until its engine is idle, then undrain the member.
-        FaultKind::new("drain", &[Requirement::CurrentLevel], |run, hold| {
-            Box::pin(run.drain_for(hold))
-        }),
+        FaultKind::new("drain", &[], |run, hold| Box::pin(run.drain_for(hold))),
         // Add two voters, then remove them again. A single-member cluster first grows permanently
         // to three voters.
         FaultKind::new(GROW_AND_SHRINK, &[], |run, hold| {

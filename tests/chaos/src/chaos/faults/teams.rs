@@ -2,15 +2,13 @@
 
 use tokio::task::spawn_blocking;
 
-use super::{super::run::Run, Failure, FaultEvidence, FaultKind, Requirement};
+use super::{super::run::Run, Failure, FaultEvidence, FaultKind};
 use anneal_test_harness::{Noise, beside_noisy_team};
 
 pub(super) fn kinds() -> Vec<FaultKind> {
-    vec![FaultKind::new(
-        "noisy_team",
-        &[Requirement::CurrentLevel],
-        |run, _| Box::pin(run.admit_noisy_team()),
-    )]
+    vec![FaultKind::new("noisy_team", &[], |run, _| {
+        Box::pin(run.admit_noisy_team())
+    })]
 }
 
 impl Run {

@@ -160,11 +160,8 @@ fn recovery_state(
     if row.observed != "unknown" {
         return RecoveryState::Reported;
     }
-    // Members before 0.2.0 send no reason codes, so compare the message text instead.
-    let is = |codes: &[&str], old_text: &str| match row.reason_details.first() {
-        Some(first) => codes.contains(&first.code.as_str()),
-        None => row.reason.starts_with(old_text),
-    };
+    let reason = row.reason_details.first();
+    let is = |codes: &[&str]| reason.is_some_and(|reason| codes.contains(&reason.code.as_str()));
     let stopped = [
         "stack_paused",
         "stack_halted",
@@ -179,15 +176,15 @@ fn recovery_state(
         "waiting_for_name",
         "waiting_for_signal",
     ];
-    if is(&stopped, "the stack") {
+    if is(&stopped) {
         RecoveryState::Waits(WaitReason::StackStopped)
     } else if row.retry_at_ms > 0 {
         RecoveryState::Waits(WaitReason::BackingOff)
-    } else if is(&["waiting_for_refresh"], "is looked at after") {
+    } else if is(&["waiting_for_refresh"]) {
         RecoveryState::Waits(WaitReason::LookOrder)
-    } else if is(&["waiting_for_late_effect"], "a late effect") {
+    } else if is(&["waiting_for_late_effect"]) {
         RecoveryState::Waits(WaitReason::LateEffect)
-    } else if is(&dependent, "waits for") {
+    } else if is(&dependent) {
         RecoveryState::Waits(WaitReason::Requires)
     } else if row.phase == "on_hold" {
         RecoveryState::Waits(WaitReason::OnHold)

@@ -124,7 +124,7 @@ impl Settings {
             Requirement::Failpoints => self.failpoints,
             Requirement::Disks => self.disks,
             Requirement::Released => self.released.is_some(),
-            Requirement::CurrentLevel => self.released.is_none(),
+            Requirement::CurrentBuild => self.released.is_none(),
             Requirement::FakeOpenStack => self.openstack.is_none(),
         }
     }
