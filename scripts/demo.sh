@@ -55,7 +55,8 @@ show() {
 
 fail() {
   touch failed
-  # The newest output is that of the step that failed. Until a command has run, only members have any.
+  # The newest output is that of the step that failed. Until a command has run, only members have
+  # any.
   { tail -n 15 "$(ls -t -- *.out | head -n 1)" || tail -n 15 ./*.log || true; } 2>/dev/null
   printf '\ndemo: FAILED: %s\nThe output of every command and member is in %s\n' "$*" "$work"
   exit 1

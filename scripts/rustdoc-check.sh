@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Stands in for rustdoc in `make verify`, which needs only its warnings, and discards the pages. In a
-# shared directory, every crate would rebuild the search index of all crates, which takes three times
-# as long as the rest.
+# Stands in for rustdoc in `make verify`, which needs only its warnings, and discards the pages. In
+# a shared directory, every crate would rebuild the search index of all crates, which takes three
+# times as long as the rest.
 set -euo pipefail
 pages=$(mktemp -d)
 trap 'rm -rf "$pages"' EXIT

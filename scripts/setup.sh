@@ -74,8 +74,8 @@ if [ ${#missing[@]} -gt 0 ]; then
   if [ "$(id -u)" = 0 ]; then sudo=(); elif sudo -n true 2>/dev/null; then sudo=(sudo); else report_missing; fi
   echo "setup: installing ${missing[*]}" >&2
   apt=("${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq)
-  # Chromium needs a session bus. Unless the machine has one, apt would choose the package that brings
-  # systemd and the system's D-Bus service.
+  # Chromium needs a session bus. Unless the machine has one, apt would choose the package that
+  # brings systemd and the system's D-Bus service.
   if [[ " ${missing[*]}" == *" chromium"* ]] && ! has dbus-daemon; then missing+=(dbus-x11); fi
   # Derivatives of Debian may name a package differently. The next check reports what remains.
   { "${apt[@]}" update && "${apt[@]}" install -y --no-install-recommends "${missing[@]}"; } >&2 || true

@@ -27,11 +27,13 @@ if [ $# = 0 ]; then
   library=$(${CXX:-c++} -print-file-name=libstdc++.a)
   # `-print-file-name` prints the bare name if the library is not found.
   [ -e "$library" ] || { echo "static: $library is missing: on Debian, apt-get install g++" >&2; exit 1; }
-  # The linker uses the first match on its search path, so add a directory with only the static library.
+  # The linker uses the first match on its search path, so add a directory with only the static
+  # library.
   ln -sf "$library" "$directory/libraries/"
   build+=(-L "native=$directory/libraries")
 fi
-# jemalloc aborts if the kernel's pages are larger than it was built for. ARM kernels use up to 64 KiB.
+# jemalloc aborts if the kernel's pages are larger than it was built for. ARM kernels use up to
+# 64 KiB.
 [ "$(uname -m)" != aarch64 ] || export JEMALLOC_SYS_WITH_LG_PAGE=16
 
 built=$("${build[@]}" | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' | tail -n 1)

@@ -8,7 +8,8 @@ cd "$(dirname "$0")/.."
 requirements=python/requirements/$1.txt
 mkdir -p "${CARGO_TARGET_DIR:-target}"
 venv=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)/python-$1
-# Concurrent tests share the environment; the first one creates it. macOS has no flock, and no tests.
+# Concurrent tests share the environment; the first one creates it. macOS has no flock, and no
+# tests.
 exec 9>"$venv.lock"
 [ "$(uname -s)" = Darwin ] || flock 9
 if [ ! -x "$venv/bin/python" ] || ! cmp -s "$requirements" "$venv/ready"; then

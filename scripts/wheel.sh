@@ -38,7 +38,8 @@ set_platforms() {
 
 machine=$(uname -m)
 if [[ $(readelf --dynamic "$anneal") == *NEEDED* ]]; then
-  # auditwheel finds the oldest platform that has all the libraries and symbols that the binary uses.
+  # auditwheel finds the oldest platform that has all the libraries and symbols that the binary
+  # uses.
   set_platforms "linux_$machine"
   draft=$root-py3-none-linux_$machine.whl
   # Compression takes most of the build time, and `wheel pack` cannot turn it off.

@@ -6,6 +6,6 @@ heat_template_version: 2021-04-16
 resources:
   greeting: {type: 'Anneal::File', properties: {path: /var/lib/anneal/greeting, content: hello}}
 END
-anneal stack create greeting -f greeting.yaml --wait
+anneal apply greeting.yaml --yes
 [ "$(cat greeting)" = hello ]
 anneal stack delete greeting --wait

@@ -30,7 +30,7 @@ grep -q '"RocksDB"' /usr/share/doc/anneal/sbom.cdx.json
 bash "$1/tutorial.sh"
 anneal config check
 start
-anneal stack create greeting -f greeting.yaml --wait
+anneal apply greeting.yaml --yes
 [ "$(cat /srv/greeting)" = hello ]
 
 # An upgrade must preserve the configuration and the member's data.

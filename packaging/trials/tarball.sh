@@ -26,7 +26,7 @@ until anneal cluster status >/dev/null 2>&1; do
   kill -0 "$member" || { echo "the member exited unexpectedly" >&2; exit 1; }
   sleep 0.2
 done
-anneal stack create greeting -f greeting.yaml --wait
+anneal apply greeting.yaml --yes
 [ "$(cat /tmp/empty/greeting)" = hello ]
 anneal stack delete greeting --wait
 kill "$member"

@@ -20,7 +20,7 @@ use super::{
     markdown::{figure, head, row},
     operation::STACK,
     shape::{Change, Shape},
-    testbed::{Testbed, at_least_one},
+    testbed::{Testbed, at_least_one, up},
 };
 
 /// Interval between checks for whether the Terraform process has exited.
@@ -131,9 +131,9 @@ fn measure_anneal(flags: &Flags, shape: Shape, size: usize) -> Result<Vec<f64>, 
     testbed.write_file("changed.json", &shape.template(size, Change::One))?;
     let mut seconds = Vec::new();
     for args in [
-        &["stack", "create", STACK, "-f", "bench.json"][..],
-        &["stack", "update", STACK, "-f", "changed.json"],
-        &["stack", "update", STACK, "-f", "changed.json"],
+        &up(STACK, "bench.json")[..],
+        &up(STACK, "changed.json"),
+        &up(STACK, "changed.json"),
         &["stack", "delete", STACK],
     ] {
         seconds.push(testbed.timed_with_wait(args)?.as_secs_f64());

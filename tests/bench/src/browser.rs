@@ -9,7 +9,7 @@ use tokio::runtime::Handle;
 
 use super::{
     markdown::{figure, head, row},
-    testbed::{Testbed, at_least_one, catch_panic},
+    testbed::{Testbed, at_least_one, catch_panic, up},
 };
 use anneal_test_harness::Browser;
 
@@ -57,7 +57,7 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     let testbed = Testbed::with_size(1, flags.time_limit)?;
     testbed.write_file("small.json", &template(SMALL_STACK_SIZE))?;
     testbed.write_file("large.json", &template(flags.resources))?;
-    testbed.timed_with_wait(&["stack", "create", "small", "-f", "small.json"])?;
+    testbed.timed_with_wait(&up("small", "small.json"))?;
     let browser = wait(Browser::open(1280, 900))?;
     let signed_in = testbed.json(&["ui", "--no-browser"])?;
     wait(browser.navigate(signed_in["url"].as_str().unwrap_or_default()))?;
@@ -88,7 +88,7 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     println!("{}", head(&columns));
     open("small", "first load")?;
     let start = Instant::now();
-    testbed.timed(&["stack", "create", "large", "-f", "large.json"])?;
+    testbed.timed_commit("large", "large.json")?;
     testbed.poll_until("the first resource is settled", start, || {
         let shown = testbed.json(&["stack", "show", "large"])?;
         Ok(shown["counts"]["settled"]

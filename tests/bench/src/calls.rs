@@ -14,7 +14,7 @@ use clap::{Args, ValueEnum};
 use self::{cpu::CpuTimes, floor::Demand};
 use super::{
     markdown::{head, row},
-    testbed::{ClusterFlags, Testbed, at_least_one},
+    testbed::{ClusterFlags, Testbed, at_least_one, up},
 };
 
 const STACK: &str = "calls";
@@ -86,15 +86,15 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     }
 }
 
-/// Runs `anneal stack OPERATION` until the stack converges, and returns the duration.
+/// Runs `operation` until the stack converges or is deleted, and returns the duration.
 fn run_operation(testbed: &Testbed, operation: &str) -> Result<Duration, String> {
-    let mut args = vec!["stack", operation, STACK];
-    if operation != "delete" {
-        // Disable drift checks. Their reads are exempt from the engines' concurrency limit, so the
-        // concurrency that the simulated cloud measures could appear to exceed that limit.
-        args.extend(["-f", TEMPLATE, "--observe-interval", "0"]);
+    if operation == "delete" {
+        return testbed.timed_with_wait(&["stack", "delete", STACK]);
     }
-    testbed.timed_with_wait(&args)
+    // Disable drift checks. Their reads are exempt from the engines' concurrency limit, so the
+    // concurrency that the simulated cloud measures could appear to exceed that limit.
+    let never = ["--observe-interval", "0"];
+    testbed.timed_with_wait(&[&up(STACK, TEMPLATE)[..], &never].concat())
 }
 
 struct Measurement {

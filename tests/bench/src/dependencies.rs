@@ -11,7 +11,7 @@ use super::{
     operation::STACK,
     pace::longest_apply,
     shape::{Change, Shape},
-    testbed::{ClusterFlags, Testbed, at_least_one},
+    testbed::{ClusterFlags, Testbed, at_least_one, up},
 };
 
 /// Number of instances in each module of [`Case::Modules`].
@@ -55,7 +55,8 @@ enum Case {
 }
 
 impl Case {
-    /// Writes the first or the changed version of the stack, and returns the command that applies it.
+    /// Writes the first or the changed version of the stack, and returns the command that applies
+    /// it.
     fn write(
         self,
         testbed: &Testbed,
@@ -86,8 +87,7 @@ impl Case {
             }
         };
         testbed.write_file("bench.json", &template)?;
-        let verb = if is_changed { "update" } else { "create" };
-        Ok(vec!["stack", verb, STACK, "-f", "bench.json"])
+        Ok(up(STACK, "bench.json").into())
     }
 }
 

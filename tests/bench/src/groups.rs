@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{
     markdown::{figure, head, row},
-    testbed::{ClusterFlags, Testbed, at_least_one},
+    testbed::{ClusterFlags, Testbed, at_least_one, up},
     usage::Cost,
 };
 
@@ -124,7 +124,7 @@ fn measure(kind: Kind, flags: &Flags) -> Result<(), String> {
     let mut stacks = [("small", flags.baseline), ("large", flags.resources)];
     for (name, size) in stacks {
         testbed.write_file("bench.json", &kind.template(size))?;
-        testbed.timed_with_wait(&["stack", "create", name, "-f", "bench.json"])?;
+        testbed.timed_with_wait(&up(name, "bench.json"))?;
     }
     for &method in kind.methods() {
         let mut samples = [Vec::new(), Vec::new()];
@@ -160,16 +160,16 @@ fn grow(
     stack: &str,
     size: usize,
 ) -> Result<Duration, String> {
-    let (verb, document) = match method {
-        Method::Update => ("update", kind.template(size)),
+    let (command, document) = match method {
+        Method::Update => (up(stack, "bench.json"), kind.template(size)),
         Method::Patch => (
-            "patch",
+            ["stack", "patch", stack, "-f", "bench.json"],
             json!({ "resources": kind.resources(size) }).to_string(),
         ),
         Method::Signal => return signal(testbed, stack),
     };
     testbed.write_file("bench.json", &document)?;
-    testbed.timed_with_wait(&["stack", verb, stack, "-f", "bench.json"])
+    testbed.timed_with_wait(&command)
 }
 
 fn signal(testbed: &Testbed, stack: &str) -> Result<Duration, String> {

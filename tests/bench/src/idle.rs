@@ -15,7 +15,7 @@ use super::{
     markdown::{figure, head, row},
     shape::{Change, Shape},
     stats::median,
-    testbed::{ClusterFlags, Testbed, at_least_one},
+    testbed::{ClusterFlags, Testbed, at_least_one, up},
     usage::ClusterUsage,
 };
 
@@ -54,7 +54,7 @@ pub struct Flags {
 pub fn run(flags: &Flags) -> Result<(), String> {
     let empty = Testbed::start(&flags.members)?;
     let testbed = Testbed::start(&flags.members)?;
-    let mut create = vec!["stack", "create", "large", "-f", "bench.json"];
+    let mut create = up("large", "bench.json").to_vec();
     let directory = testbed.cluster.dir().join("files");
     if flags.files {
         fs::create_dir_all(&directory).map_err(|error| error.to_string())?;
@@ -185,7 +185,7 @@ pub(super) fn time_small_stacks(testbed: &Testbed, times: usize) -> Result<Vec<f
 /// Creates and deletes a small stack, and returns the create time in milliseconds. `small.json`
 /// must already exist.
 fn time_small_stack(testbed: &Testbed) -> Result<f64, String> {
-    let elapsed = testbed.timed_with_wait(&["stack", "create", "small", "-f", "small.json"])?;
+    let elapsed = testbed.timed_with_wait(&up("small", "small.json"))?;
     testbed.timed_with_wait(&["stack", "delete", "small"])?;
     Ok(elapsed.as_secs_f64() * 1e3)
 }

@@ -40,7 +40,8 @@ enum Command {
     Groups(groups::Flags),
     /// Compare changing one module's input in a large and a small Terraform configuration
     Modules(modules::Flags),
-    /// Compare a saved plan, a review and an edit beside a `for_each` in a large and a small configuration
+    /// Compare a saved plan, a review and an edit beside a `for_each` in a large and a small
+    /// configuration
     Workflows(workflows::Flags),
     /// Measure the slowest log entry while stacks of each shape are created, changed and deleted
     Dependencies(dependencies::Flags),

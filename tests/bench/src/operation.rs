@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::{
     pace::{MemberCounters, PeakLatencies, collect_counters, peak_latencies},
     shape::{Change, Shape},
-    testbed::Testbed,
+    testbed::{Testbed, up},
     usage::ClusterUsage,
 };
 
@@ -156,16 +156,10 @@ impl StackBenchmark<'_> {
         };
         let before = UsageSnapshot::capture(self.testbed)?;
         let start = Instant::now();
-        let verb = match operation {
-            Operation::Create => "create",
-            Operation::Delete => "delete",
-            _ => "update",
+        let committed = match operation {
+            Operation::Delete => self.testbed.timed(&["stack", "delete", STACK])?,
+            _ => self.testbed.timed_commit(STACK, "bench.json")?,
         };
-        let mut args = vec!["stack", verb, STACK];
-        if operation != Operation::Delete {
-            args.extend(["-f", "bench.json"]);
-        }
-        let committed = self.testbed.timed(&args)?;
         let converged = match operation {
             Operation::Delete => self.testbed.wait_deleted(STACK, start)?,
             _ => self.testbed.wait_converged(STACK, start)?,
@@ -185,8 +179,7 @@ impl StackBenchmark<'_> {
         };
         put(Change::Nothing)?;
         if ![Operation::Create, Operation::Delete].contains(&operation) {
-            self.testbed
-                .timed_with_wait(&["stack", "update", STACK, "-f", "bench.json"])?;
+            self.testbed.timed_with_wait(&up(STACK, "bench.json"))?;
         }
         put(operation.change())
     }

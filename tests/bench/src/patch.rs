@@ -6,7 +6,7 @@ use super::{
     markdown::{figure, head, row},
     shape::{Change, Shape},
     stats::median,
-    testbed::{ClusterFlags, Testbed, at_least_one},
+    testbed::{ClusterFlags, Testbed, at_least_one, up},
 };
 
 /// Number of resources in the small baseline stack.
@@ -35,7 +35,7 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     let stacks = [("small", SMALL_STACK_SIZE), ("large", flags.resources)];
     for (name, size) in stacks {
         testbed.write_file("bench.json", &Shape::Flat.template(size, Change::Nothing))?;
-        testbed.timed_with_wait(&["stack", "create", name, "-f", "bench.json"])?;
+        testbed.timed_with_wait(&up(name, "bench.json"))?;
     }
     // Alternate between the stacks so that background load affects both equally.
     let mut millis = [Vec::new(), Vec::new()];

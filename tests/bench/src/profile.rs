@@ -17,7 +17,7 @@ use super::{
     markdown::{head, row},
     operation::STACK,
     shape::{Change, Shape},
-    testbed::{ClusterFlags, Testbed, at_least_one},
+    testbed::{ClusterFlags, Testbed, at_least_one, up},
     usage::ClusterUsage,
 };
 
@@ -92,7 +92,7 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     let data = testbed.dir().join("perf.data");
     let mut perf = record(&testbed, flags.frequency, &data)?;
     let before = ClusterUsage::capture(&testbed)?;
-    let elapsed = testbed.timed_with_wait(&["stack", "create", STACK, "-f", "bench.json"]);
+    let elapsed = testbed.timed_with_wait(&up(STACK, "bench.json"));
     let after = ClusterUsage::capture(&testbed)?;
     stop(&mut perf)?;
     let seconds = elapsed?.as_secs_f64();

@@ -10,7 +10,7 @@ use super::{
     operation::STACK,
     patch::patch_document,
     shape::{Change, Shape},
-    testbed::{Testbed, at_least_one, catch_panic},
+    testbed::{Testbed, at_least_one, catch_panic, up},
 };
 
 /// Number of slow actions in the engine failover test. Each takes `ACTION_SECONDS`, so that it is
@@ -41,7 +41,7 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     let mut testbed = Testbed::with_size(flags.members, flags.time_limit)?;
     let template = Shape::Flat.template(flags.resources, Change::Nothing);
     testbed.write_file("bench.json", &template)?;
-    testbed.timed_with_wait(&["stack", "create", STACK, "-f", "bench.json"])?;
+    testbed.timed_with_wait(&up(STACK, "bench.json"))?;
     println!("{}", head(&["what", "resources", "seconds"]));
     let print_row = |what: &str, elapsed: Duration| {
         let seconds = format!("{:.2}", elapsed.as_secs_f64());
@@ -152,7 +152,7 @@ fn kill_engine(testbed: &mut Testbed) -> Result<Duration, String> {
     testbed.write_file("slow.json", &slow_template())?;
     let position = follower(testbed)?;
     let address = testbed.cluster.members[position].address().to_owned();
-    testbed.timed(&["stack", "create", "slow", "-f", "slow.json"])?;
+    testbed.timed_commit("slow", "slow.json")?;
     testbed.poll_until("the engine has actions in flight", Instant::now(), || {
         let engines = testbed.json(&["engine", "list"])?;
         let busy =

@@ -7,7 +7,7 @@ use super::{
     markdown::{figure, head, row},
     shape::{Change, Shape},
     stats::median,
-    testbed::{ClusterFlags, Testbed, at_least_one},
+    testbed::{ClusterFlags, Testbed, at_least_one, up},
 };
 
 /// Options for `bench secure`.
@@ -41,8 +41,7 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     let (mut create, mut delete) = ([const { Vec::new() }; 2], [const { Vec::new() }; 2]);
     for _ in 0..flags.times {
         for (n, testbed) in testbeds.iter().enumerate() {
-            let create_time =
-                testbed.timed_with_wait(&["stack", "create", "large", "-f", "bench.json"])?;
+            let create_time = testbed.timed_with_wait(&up("large", "bench.json"))?;
             let delete_time = testbed.timed_with_wait(&["stack", "delete", "large"])?;
             create[n].push(create_time.as_secs_f64());
             delete[n].push(delete_time.as_secs_f64());

@@ -7,7 +7,7 @@ use super::{
     markdown::{head, row},
     operation::STACK,
     shape::{Change, Shape},
-    testbed::{Testbed, at_least_one},
+    testbed::{Testbed, at_least_one, up},
     usage::ClusterUsage,
 };
 
@@ -67,18 +67,9 @@ fn measure(members: usize, shape: Shape, size: usize, timeout_seconds: u64) -> R
     testbed.write_file("bench.json", &shape.template(size, Change::Nothing))?;
     testbed.write_file("changed.json", &shape.template(size, Change::One))?;
     for (operation, args) in [
-        (
-            "create",
-            &["stack", "create", STACK, "-f", "bench.json"][..],
-        ),
-        (
-            "unchanged update",
-            &["stack", "update", STACK, "-f", "bench.json"],
-        ),
-        (
-            "update of 1",
-            &["stack", "update", STACK, "-f", "changed.json"],
-        ),
+        ("create", &up(STACK, "bench.json")[..]),
+        ("unchanged update", &up(STACK, "bench.json")),
+        ("update of 1", &up(STACK, "changed.json")),
         ("delete", &["stack", "delete", STACK]),
     ] {
         let before = ClusterUsage::capture(&testbed)?;

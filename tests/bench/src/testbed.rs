@@ -157,6 +157,15 @@ impl Testbed {
         self.timed(&[args, &[&wait]].concat())
     }
 
+    /// Submits the template `file` to `stack`, and returns the time until the change is committed.
+    pub(super) fn timed_commit(&self, stack: &str, file: &str) -> Result<Duration, String> {
+        check_interrupted()?;
+        let start = Instant::now();
+        let submitted = self.anneal.try_submit(&[stack, "-f", file]);
+        submitted.map_err(|error| format!("anneal up {stack} -f {file}: {}", error.trim()))?;
+        Ok(start.elapsed())
+    }
+
     /// Runs a CLI command and returns its standard output.
     pub(super) fn text(&self, args: &[&str]) -> Result<String, String> {
         Ok(self.run(&self.anneal, args)?.out)
@@ -243,6 +252,12 @@ impl Testbed {
         })?;
         Ok(elapsed)
     }
+}
+
+/// Returns the arguments that create or update `stack` from the template `file`. The command
+/// computes no plan and reads no existing object, so that only the change is measured.
+pub(super) fn up<'a>(stack: &'a str, file: &'a str) -> [&'a str; 5] {
+    ["up", stack, "-f", file, "--no-refresh"]
 }
 
 /// Returns `true` if [`interrupt`] has been called.

@@ -28,7 +28,7 @@ from heatclient import exc
 from heatclient.common import template_utils
 
 HERE = Path(__file__).resolve().parent
-EXAMPLES = HERE.parent.parent / "examples" / "openstack"
+EXAMPLES = HERE.parents[2] / "examples" / "openstack"
 TIMEOUT_SECONDS = 900
 # For each case: the template, a parameter change to make in Anneal, and one to make in Heat after
 # the way back. Heat cannot adopt a scaling group or a chain, so `secrets` does not go back.

@@ -63,8 +63,8 @@ struct Team<'a> {
     noise: &'a Noise,
 }
 
-/// Runs `observe` while the team works. `anneal` must have an administrator's role, and run in `dir`.
-/// The team deletes its stacks afterwards.
+/// Runs `observe` while the team works. `anneal` must have an administrator's role, and run in
+/// `dir`. The team deletes its stacks afterwards.
 ///
 /// # Errors
 ///
@@ -138,7 +138,7 @@ impl Team<'_> {
         });
         self.write("burst.json", &template.to_string())?;
         self.succeeds(&format!(
-            "stack create burst -f {}/burst.json --wait=5m",
+            "up burst -f {}/burst.json --wait=5m",
             self.namespace
         ))?;
         self.noise.commands.fetch_add(COMMANDS_PER_STACK, Relaxed);

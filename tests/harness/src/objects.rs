@@ -31,17 +31,16 @@ impl Objects {
         let mut text = String::from("heat_template_version: 2021-04-16\nresources:\n");
         for layer in 0..layers {
             for n in 0..width {
-                text += &self.resource(
-                    &format!("o{layer}_{n}"),
-                    (layer > 0).then(|| format!("o{}_{n}", layer - 1)),
-                    seconds,
-                );
+                text += &self.resource(layer, n, seconds);
             }
         }
         text
     }
 
-    fn resource(&self, name: &str, dependency: Option<String>, seconds: f64) -> String {
+    fn resource(&self, layer: usize, n: usize, seconds: f64) -> String {
+        let name = format!("o{layer}_{n}");
+        let dependency = (layer > 0).then(|| format!("o{}_{n}", layer - 1));
+        let gate = self.gate(layer).display().to_string();
         let journal = self.dir.join("journal").display().to_string();
         let object = self
             .dir
@@ -53,11 +52,26 @@ impl Objects {
         });
         format!(
             "  {name}:\n    type: Anneal::Command\n    properties:\n      environment:\n        NAME: {name}\n{dependency}      \
-             create: |\n        sleep {seconds}\n        mkdir {object} && echo made {name} >> {journal} || echo twice {name} >> {journal}\n        \
+             create: |\n        while [ -e {gate} ]; do sleep 0.1; done\n        \
+             sleep {seconds}\n        mkdir {object} && echo made {name} >> {journal} || echo twice {name} >> {journal}\n        \
              sleep {seconds}\n        echo '{{\"id\": \"{name}\", \"name\": \"{name}\"}}'\n      \
              read: |\n        test -d {object} && echo '{{\"id\": \"{name}\", \"name\": \"{name}\"}}'\n      \
              delete: rmdir {object} && echo removed {name} >> {journal}\n"
         )
+    }
+
+    /// Makes the creates of the objects in `layer` wait until [`Self::release`] is called.
+    pub fn hold(&self, layer: usize) {
+        fs::write(self.gate(layer), "").expect("failed to create the gate file");
+    }
+
+    /// Lets the creates of the objects in `layer` continue.
+    pub fn release(&self, layer: usize) {
+        fs::remove_file(self.gate(layer)).expect("the layer is not held");
+    }
+
+    fn gate(&self, layer: usize) -> PathBuf {
+        self.dir.join(format!("layer{layer}.gate"))
     }
 
     /// Returns the journal lines, in the order in which the side effects occurred.

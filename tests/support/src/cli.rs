@@ -63,6 +63,30 @@ pub struct CommandOutput {
     pub err: String,
 }
 
+impl CommandOutput {
+    /// Returns whether a command that changes a stack has committed its change.
+    ///
+    /// `--wait=0` usually times out (4), but a stack can converge (0), fail (3) or receive a newer
+    /// revision (5) first.
+    pub fn is_committed(&self) -> bool {
+        matches!(self.code, 0 | 3..=5)
+    }
+
+    fn describe(&self) -> String {
+        format!("exit {}: {}{}", self.code, self.out, self.err)
+    }
+}
+
+impl From<Output> for CommandOutput {
+    fn from(output: Output) -> Self {
+        Self {
+            code: output.status.code().unwrap_or(-1),
+            out: String::from_utf8_lossy(&output.stdout).into_owned(),
+            err: String::from_utf8_lossy(&output.stderr).into_owned(),
+        }
+    }
+}
+
 impl Anneal {
     /// Creates a runner that uses the local state in `dir` instead of a remote cluster.
     pub fn in_dir(dir: &Path) -> Self {
@@ -115,15 +139,32 @@ impl Anneal {
 
     /// Runs the command to completion.
     pub fn run(&self, args: &[&str]) -> CommandOutput {
-        let Output {
-            status,
-            stdout,
-            stderr,
-        } = self.command(args).output().expect("the binary starts");
-        CommandOutput {
-            code: status.code().unwrap_or(-1),
-            out: String::from_utf8_lossy(&stdout).into_owned(),
-            err: String::from_utf8_lossy(&stderr).into_owned(),
+        let output = self.command(args).output();
+        output.expect("the binary starts").into()
+    }
+
+    /// Builds an `anneal up` with `args` that exits as soon as its change is committed.
+    pub fn submit_command(&self, args: &[&str]) -> Command {
+        self.command(&[&["up", "--no-refresh", "--wait=0"], args].concat())
+    }
+
+    /// Submits a template without waiting for the stack. On failure, the error holds the command's
+    /// output.
+    pub fn try_submit(&self, args: &[&str]) -> Result<CommandOutput, String> {
+        let output = self.submit_command(args).output();
+        let output = CommandOutput::from(output.expect("the binary starts"));
+        if !output.is_committed() {
+            return Err(output.describe());
+        }
+        Ok(output)
+    }
+
+    /// Submits a template without waiting for the stack, and asserts that the change is committed.
+    #[track_caller]
+    pub fn submit(&self, args: &[&str]) -> CommandOutput {
+        match self.try_submit(args) {
+            Ok(output) => output,
+            Err(error) => panic!("anneal up {}\n{error}", args.join(" ")),
         }
     }
 
@@ -145,10 +186,7 @@ impl Anneal {
     pub fn json(&self, args: &[&str]) -> Result<Value, String> {
         let output = self.run(&[args, &["-o", "json"]].concat());
         if output.code != 0 {
-            return Err(format!(
-                "exit {}: {}{}",
-                output.code, output.out, output.err
-            ));
+            return Err(output.describe());
         }
         serde_json::from_str(&output.out).map_err(|e| format!("{e} in {}", output.out))
     }

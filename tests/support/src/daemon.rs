@@ -109,7 +109,8 @@ impl Daemon {
         !matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Returns whether the test sent a terminating signal, which distinguishes a shutdown from a crash.
+    /// Returns whether the test sent a terminating signal, which distinguishes a shutdown from a
+    /// crash.
     pub fn termination_requested(&self) -> bool {
         self.termination_requested
     }

@@ -8,7 +8,8 @@ const LEASES_PER_CALL: u64 = 3;
 const LEASE_SECONDS: [u64; 2] = [1, 6];
 
 /// Runs `scenario` with the flags for a member with a short lease, and with the time for which the
-/// provider call must last. If the scenario fails, repeats it with a longer lease and a longer call.
+/// provider call must last. If the scenario fails, repeats it with a longer lease and a longer
+/// call.
 #[track_caller]
 pub fn outlast_leases(mut scenario: impl FnMut(&[&str], Duration) -> Result<(), String>) {
     let mut last_error = String::new();

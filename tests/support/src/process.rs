@@ -79,7 +79,7 @@ impl Launch {
             command.env_remove(name);
         }
         // The default would slow down every test that stops a member during a call. Unlike a flag,
-        // the variable is ignored by earlier releases.
+        // the variable leaves a test free to pass its own value.
         command.env("ANNEAL_DRAIN_TIMEOUT", "10s");
         command.envs(self.variables.iter().cloned());
         command

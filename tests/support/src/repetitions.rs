@@ -5,8 +5,8 @@ use std::env;
 /// Set by the test runner: `long` for `make test-long`, and otherwise `short` or `unlisted`.
 const VARIABLE: &str = "ANNEAL_TEST_REPETITIONS";
 
-/// Returns `long` under `make test-long`, and otherwise `short`. Use this function for the number of
-/// seeds, cases or rounds, or for the size of a workload, and never to skip an assertion.
+/// Returns `long` under `make test-long`, and otherwise `short`. Use this function for the number
+/// of seeds, cases or rounds, or for the size of a workload, and never to skip an assertion.
 ///
 /// # Panics
 ///

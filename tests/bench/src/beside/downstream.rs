@@ -167,7 +167,8 @@ fn measure(testbed: &Testbed) -> Result<Cost, String> {
     Cost::measure(&testbed.cluster.members, || testbed.timed(&PLAN))
 }
 
-/// Prints the cost of the same downstream plan in a small and a large cluster, and beside Terragrunt.
+/// Prints the cost of the same downstream plan in a small and a large cluster, and beside
+/// Terragrunt.
 ///
 /// # Errors
 ///

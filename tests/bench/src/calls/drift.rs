@@ -16,7 +16,7 @@ use super::{STACK, TEMPLATE, simulated::CloudTestbed};
 use crate::{
     idle::files_template,
     markdown::{figure, head, row},
-    testbed::{ClusterFlags, at_least_one},
+    testbed::{ClusterFlags, at_least_one, up},
 };
 
 /// How long to wait before measuring, so that the members can finish the work left over from
@@ -73,7 +73,7 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     ];
     println!("{}", head(&columns));
     measure(&setup, 0, WARM_UP)?;
-    let create = ["stack", "create", STACK, "-f", TEMPLATE];
+    let create = up(STACK, TEMPLATE);
     testbed.timed_with_wait(&[&create[..], &["--observe-interval", "1s"]].concat())?;
     thread::sleep(WARM_UP);
     measure(&setup, flags.resources, Duration::from_secs(flags.seconds))

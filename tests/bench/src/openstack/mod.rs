@@ -16,7 +16,7 @@ use tokio::runtime::Handle;
 use super::{
     markdown::{figure, head, row},
     operation::STACK,
-    testbed::{ClusterFlags, Testbed, at_least_one},
+    testbed::{ClusterFlags, Testbed, at_least_one, up},
 };
 use anneal_openstack_fake::ServiceType;
 use anneal_test_harness::openstack::OpenStack;
@@ -192,18 +192,18 @@ impl AnnealRun<'_> {
     }
 
     fn steps(&self) -> Result<RunTimings, String> {
-        let submit = |verb, changed| {
+        let submit = |changed| {
             self.testbed
                 .write_file("bench.json", &self.template(changed))?;
             // Disable background drift checks. Otherwise their API calls would be counted as part
             // of the create, update or delete being measured.
             let never = ["--observe-interval", "0"];
-            self.timed(&[&["stack", verb, STACK, "-f", "bench.json"][..], &never].concat())
+            self.timed(&[&up(STACK, "bench.json")[..], &never].concat())
         };
         Ok(RunTimings {
-            create: submit("create", false)?,
-            change: submit("update", true)?,
-            unchanged: Some(submit("update", true)?),
+            create: submit(false)?,
+            change: submit(true)?,
+            unchanged: Some(submit(true)?),
             delete: self.timed(&["stack", "delete", STACK])?,
         })
     }

@@ -11,7 +11,7 @@ use crate::{
     markdown::{figure, head, row},
     shape::{Change, Shape},
     stats::{median, percentile},
-    testbed::Testbed,
+    testbed::{Testbed, up},
 };
 
 /// Prints throughput, latency and fairness. Each stack is timed from the start of its own CLI
@@ -30,8 +30,7 @@ pub(super) fn print(testbed: &Testbed, stacks: usize, submitters: usize) -> Resu
                 return Ok(seconds);
             }
             let name = format!("crowd-{n}");
-            let elapsed =
-                testbed.timed_with_wait(&["stack", "create", &name, "-f", "small.json"])?;
+            let elapsed = testbed.timed_with_wait(&up(&name, "small.json"))?;
             seconds.push(elapsed.as_secs_f64());
         }
     };

@@ -40,7 +40,7 @@ pub(super) fn measure(
         // Each change must be made while the stack is still converging. So create a new stack for
         // every change, because the previous stack may have nearly converged by then.
         let converging = |change: &dyn Fn() -> Result<Option<ChangeSample>, String>| {
-            testbed.timed(&["stack", "create", STACK, "-f", "bench.json"])?;
+            testbed.timed_commit(STACK, "bench.json")?;
             let sample = change()?;
             testbed.wait_converged(STACK, Instant::now())?;
             testbed.timed_with_wait(&["stack", "delete", STACK])?;

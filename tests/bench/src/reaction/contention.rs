@@ -26,7 +26,7 @@ pub(super) fn print(testbed: &Testbed, size: usize) -> Result<(), String> {
     let idle = time_small_stacks(testbed, SAMPLES)?;
     thread::sleep(QUIET_PERIOD);
     testbed.write_file("bench.json", &Shape::Flat.template(size, Change::Nothing))?;
-    testbed.timed(&["stack", "create", "large", "-f", "bench.json"])?;
+    testbed.timed_commit("large", "bench.json")?;
     testbed.poll_until("the large stack is converging", Instant::now(), || {
         let settled = testbed.json(&["stack", "show", "large"])?["counts"]["settled"].as_u64();
         Ok(settled.filter(|settled| *settled >= size as u64 / 10))

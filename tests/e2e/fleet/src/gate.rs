@@ -1,4 +1,5 @@
-//! Delays the test provider's requests to the cloud. `tests/fakes/provider/src/gate.rs` is the client.
+//! Delays the test provider's requests to the cloud. `tests/fakes/provider/src/gate.rs` is the
+//! client.
 
 use std::{
     io::{self, BufRead as _, BufReader, ErrorKind, Write as _},

@@ -5,7 +5,8 @@ use std::{
     thread,
 };
 
-/// Calls `work` for every item, on up to `runners` threads. Returns the results in the items' order.
+/// Calls `work` for every item, on up to `runners` threads. Returns the results in the items'
+/// order.
 pub fn in_parallel<T: Sync, R: Send>(
     items: &[T],
     runners: usize,

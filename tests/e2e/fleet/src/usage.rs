@@ -55,8 +55,8 @@ impl Usage {
         }
     }
 
-    /// Counts the processes beside the member. These include plugins without credentials, which have
-    /// served a schema, and which a host keeps for some minutes.
+    /// Counts the processes beside the member. These include plugins without credentials, which
+    /// have served a schema, and which a host keeps for some minutes.
     pub fn programs(host: &Host) -> usize {
         host.processes().len().saturating_sub(1)
     }

@@ -109,7 +109,8 @@ impl Session {
         let url = format!("{}{path}", self.endpoint(service));
         let failed = |error: String| format!("{method} {service} {path}: {error}");
         let mut response = self.send(&method, &url, body).await.map_err(failed)?;
-        // A long chaos run outlasts its token. A rejected request had no effect, so it can be resent.
+        // A long chaos run outlasts its token. A rejected request had no effect, so it can be
+        // resent.
         if response.0 == StatusCode::UNAUTHORIZED {
             let (token, _) = self.login.authenticate(&self.http).await?;
             *self.token.lock().await = token;

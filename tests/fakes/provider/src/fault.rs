@@ -48,8 +48,8 @@ pub(crate) enum Fault {
     /// Fails without applying the change, and returns an incomplete state that omits the `secret`
     /// attribute. This fault also makes any change to `secret` require a replacement.
     FailWithPartialState,
-    /// Refuses a create because of `fault: unique`, with which `while_file` stands for a unique name
-    /// that a create takes and a delete frees.
+    /// Refuses a create because of `fault: unique`, with which `while_file` stands for a unique
+    /// name that a create takes and a delete frees.
     NameTaken,
 }
 
@@ -113,7 +113,8 @@ pub(crate) fn mode() -> String {
 }
 
 /// In the mode `hang`, starts a program and waits for the mode to change. Neither `Stop` nor a
-/// dropped call ends the program, whose process id is appended to the file `programs` beside the mode.
+/// dropped call ends the program, whose process id is appended to the file `programs` beside the
+/// mode.
 pub(crate) async fn hang_in_program() {
     if mode() != "hang" {
         return;

@@ -24,9 +24,9 @@
 //! | `REHEARSAL_SCRIPT` | shell script that each data source runs if it exists, as `external` would |
 //! | `REHEARSAL_CALLS` | file to which each call appends the process ID and method name |
 //!
-//! An object whose comment is `needs=FILE` cannot be planned until that file exists, and is deferred if
-//! the host allows that. An object can also name files that the provider reads while it plans (see
-//! [`upload`]).
+//! An object whose comment is `needs=FILE` cannot be planned until that file exists, and is
+//! deferred if the host allows that. An object can also name files that the provider reads while it
+//! plans (see [`upload`]).
 //!
 //! The provider depends on Anneal only through the crate that encodes and decodes Terraform values.
 

@@ -5,16 +5,13 @@ use std::{
     os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
-    time::Duration,
 };
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{Behaviour, Object, Record, read_journal};
-
-/// Timeout for control requests. Exceeding the timeout indicates a harness failure.
-const CONTROL_TIMEOUT: Duration = Duration::from_secs(10);
+use crate::TEST_TIMEOUT;
 
 /// A running cloud process. The process exits when this handle is dropped or the parent process
 /// exits.
@@ -78,7 +75,7 @@ impl CloudProcess {
         let request = self
             .client
             .post(format!("{}/control/{endpoint}", self.url))
-            .timeout(CONTROL_TIMEOUT)
+            .timeout(TEST_TIMEOUT)
             .body(payload.to_string());
         let response = request.send().await.map_err(|e| e.to_string())?;
         let status = response.status();

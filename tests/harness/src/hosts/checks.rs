@@ -81,7 +81,8 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Returns the first object of `stack` that shows the values of an update which has not finished.
+    /// Returns the first object of `stack` that shows the values of an update which has not
+    /// finished.
     fn unfinished(&self, stack: &str) -> Option<Kind> {
         let objects = self.objects.values().filter(|it| it.stack == stack);
         let unfinished = objects.filter(|it| it.arrived > it.finished);

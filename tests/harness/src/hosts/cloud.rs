@@ -1,7 +1,8 @@
 //! A cloud that can hold a call before or after the call takes effect.
 //!
 //! The cloud has no idempotency keys and no fencing. Each call is a TCP connection that starts with
-//! a [`Request`] on a line of JSON. A read or a plan gets a single line in reply. A change continues:
+//! a [`Request`] on a line of JSON. A read or a plan gets a single line in reply. A change
+//! continues:
 //!
 //! 1. The cloud sends an empty line when the caller may send its request.
 //! 2. The caller sends an empty line. The change takes effect, and the cloud sends the object.

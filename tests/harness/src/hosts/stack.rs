@@ -153,7 +153,8 @@ impl Stack {
     }
 
     /// Waits for `client`, and repairs a failure as a user may: by repeating the request, and by
-    /// resolving a held create of the server. Returns the number of requests and of resolved creates.
+    /// resolving a held create of the server. Returns the number of requests and of resolved
+    /// creates.
     pub fn finish(&self, fleet: &Fleet, client: Client) -> (usize, usize) {
         let (mut output, mut retries, mut resolved) = (client.wait(), 0, 0);
         while output.code != 0 {

@@ -71,7 +71,7 @@ fn other_local_users_need_a_token_and_get_its_role() {
     let cluster = Cluster::start(1, &[]);
     let anneal = cluster.anneal();
     fs::write(cluster.dir().join("stack.yaml"), TEMPLATE).expect("a template");
-    anneal.ok(&["stack", "create", "web", "-f", "stack.yaml"]);
+    anneal.submit(&["web", "-f", "stack.yaml"]);
     assert_contains_all(&anneal.ok(&["whoami"]).out, &["local user 0 ", "admin"]);
 
     let other = OtherUser::new(&cluster);
@@ -211,7 +211,7 @@ fn watch_ends_when_its_token_is_revoked() {
     let cluster = Cluster::start(1, &[]);
     let anneal = cluster.anneal();
     fs::write(cluster.dir().join("stack.yaml"), TEMPLATE).expect("a template");
-    anneal.ok(&["stack", "create", "web", "-f", "stack.yaml"]);
+    anneal.submit(&["web", "-f", "stack.yaml"]);
     let create = ["token", "create", "watcher", "--role", "viewer"];
     let token = anneal.ok(&create).out;
     let variables = vec![("ANNEAL_TOKEN".to_owned(), token.trim().to_owned())];

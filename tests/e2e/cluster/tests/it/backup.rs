@@ -159,9 +159,7 @@ fn objects_created_after_backup_are_adopted_not_recreated() {
     fs::write(&template, files_template(&objects_dir, &["late"])).expect("a template");
     let template = template.to_str().expect("a UTF-8 path");
     cluster.anneal().ok(&["cluster", "pause"]);
-    cluster
-        .anneal()
-        .ok(&["stack", "create", "late", "-f", template]);
+    cluster.anneal().submit(&["late", "-f", template]);
     let waiting = ["up", "late", "-f", template, "--wait=1s"];
     let waiting = [&waiting[..], &["--progress-interval", "10ms"]].concat();
     let waited = cluster.anneal().run(&waiting);
@@ -200,11 +198,10 @@ fn objects_created_after_backup_are_adopted_not_recreated() {
     let preview = ["up", "new", "-f", new, "--adopt", "--preview"];
     let preview = cluster.anneal().json(&preview).expect("a preview");
     assert_eq!(
-        (&preview["take_back"], &preview["create"]),
+        (&preview["reuse"], &preview["create"]),
         (&1.into(), &1.into())
     );
-    let again = ["stack", "create", "new", "-f", new, "--adopt"];
-    cluster.anneal().ok(&again);
+    cluster.anneal().submit(&["new", "-f", new, "--adopt"]);
     let expected = [
         ("late", "take_back"),
         ("newer", "take_back"),
@@ -236,9 +233,7 @@ fn cluster_recovers_from_single_survivor() {
     let slow = cluster.dir().join("slow.yaml");
     fs::write(&slow, gated_template(&objects_dir)).expect("a template");
     let slow = slow.to_str().expect("a UTF-8 path");
-    cluster
-        .anneal()
-        .ok(&["stack", "create", "slow", "-f", slow]);
+    cluster.anneal().submit(&["slow", "-f", slow]);
     eventually("the create command starts", TEST_TIMEOUT, || {
         let found = fs::exists(objects_dir.join("begun")).map_err(|error| error.to_string())?;
         found.then_some(()).ok_or_else(String::new)
@@ -261,8 +256,7 @@ fn cluster_recovers_from_single_survivor() {
     assert!(is_paused(&cluster));
     // The stack `slow` had a create in progress when the old cluster was lost, and the outcome is
     // still unknown. That must not prevent an update with `--adopt`.
-    let again = ["stack", "update", "slow", "-f", slow, "--adopt"];
-    cluster.anneal().ok(&again);
+    cluster.anneal().submit(&["slow", "-f", slow, "--adopt"]);
     let pending = pending_actions(&cluster);
     assert!(
         pending.iter().all(|(name, _)| name == "late"),

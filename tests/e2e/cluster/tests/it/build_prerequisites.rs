@@ -9,7 +9,10 @@ use tempfile::TempDir;
 fn missing_prerequisite_names_package_to_install() {
     let directory = TempDir::with_prefix("anneal-test-").expect("a temporary directory");
     let check = directory.path().join("check");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../node/failpoint/build.rs");
+    let source = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../../node/failpoint/build.rs"
+    );
     let compiler = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     let mut compile = Command::new(compiler);
     compile

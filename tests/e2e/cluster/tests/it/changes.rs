@@ -20,7 +20,7 @@ fn patch_keeps_running_actions_and_updates_stored_template() {
     let (cluster, objects) = start();
     let anneal = cluster.anneal();
     write(&cluster, "stack.yaml", &objects.template(1, 6, 1.0));
-    anneal.ok(&["stack", "create", "work", "-f", "stack.yaml"]);
+    anneal.submit(&["work", "-f", "stack.yaml"]);
     write(
         &cluster,
         "patch.yaml",
@@ -41,19 +41,21 @@ fn patch_keeps_running_actions_and_updates_stored_template() {
         "{template}"
     );
     write(&cluster, "shown.yaml", &template);
-    let again = anneal.ok(&["stack", "update", "work", "-f", "shown.yaml", "--wait=60s"]);
+    let again = anneal.ok(&[
+        "up",
+        "work",
+        "-f",
+        "shown.yaml",
+        "--no-refresh",
+        "--wait=60s",
+    ]);
     let revision = anneal.json(&["stack", "show", "work"]).expect("a stack")["revision"].clone();
     assert_eq!(
         revision, 2,
         "submitting the shown template must not create a revision: {}",
         again.out
     );
-    assert_eq!(
-        anneal
-            .json(&["stack", "outputs", "work"])
-            .map(|o| o.to_string().contains('7')),
-        Ok(true)
-    );
+    assert_eq!(anneal.json(&["output", "work", "extra"]), Ok(7.into()));
 }
 
 #[test]
@@ -66,20 +68,18 @@ fn concurrent_updates_are_applied_in_sequence() {
     };
     let anneal = cluster.anneal();
     write(&cluster, "0.yaml", &value(0));
-    anneal.ok(&["stack", "create", "race", "-f", "0.yaml", "--wait=60s"]);
+    anneal.ok(&["up", "race", "-f", "0.yaml", "--wait=60s"]);
     let clients: Vec<_> = (1..=4)
         .map(|n| {
             let file = format!("{n}.yaml");
             write(&cluster, &file, &value(n));
             let anneal = anneal.clone();
-            thread::spawn(move || anneal.run(&["stack", "update", "race", "-f", &file]).code)
+            thread::spawn(move || anneal.submit(&["race", "-f", &file]))
         })
         .collect();
-    let codes: Vec<_> = clients
-        .into_iter()
-        .map(|client| client.join().expect("a client"))
-        .collect();
-    assert_eq!(codes, [0; 4]);
+    for client in clients {
+        client.join().expect("every update is committed");
+    }
     let stack = eventually("the last revision converges", TEST_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", "race"])?;
         if stack["status"] == "converged" {
@@ -90,15 +90,7 @@ fn concurrent_updates_are_applied_in_sequence() {
     });
     assert_eq!(stack["revision"], 5);
 
-    let rejected = anneal.run(&[
-        "stack",
-        "update",
-        "race",
-        "-f",
-        "0.yaml",
-        "--base-revision",
-        "2",
-    ]);
+    let rejected = anneal.run(&["up", "race", "-f", "0.yaml", "--base-revision", "2"]);
     assert_eq!(rejected.code, 1);
     assert!(
         rejected.err.contains('5'),
@@ -121,26 +113,24 @@ fn failed_command_reports_stderr_and_new_revision_fixes_it() {
         "bad.yaml",
         &command("echo the disk of the moon is full >&2; exit 7"),
     );
-    let failed = anneal.run(&["stack", "create", "failing", "-f", "bad.yaml", "--wait=60s"]);
+    let failed = anneal.run(&["up", "failing", "-f", "bad.yaml", "--wait=120s"]);
     assert_eq!(failed.code, 3, "{}{}", failed.out, failed.err);
-    let shown = anneal
-        .json(&["resource", "show", "failing", "c"])
-        .expect("a resource");
+    // The create is retried in the background.
+    let shown = eventually("no attempt is in progress", TEST_TIMEOUT, || {
+        let shown = anneal.json(&["resource", "show", "failing", "c"])?;
+        if shown["phase"] == "failed" {
+            Ok(shown)
+        } else {
+            Err(shown.to_string())
+        }
+    });
     let reason = shown["reason"].as_str().unwrap_or_default();
     assert!(
         reason.contains("the disk of the moon is full") && reason.contains('7'),
         "{shown}"
     );
-    assert_eq!(shown["phase"], "failed");
     write(&cluster, "good.yaml", &command("'true'"));
-    anneal.ok(&[
-        "stack",
-        "update",
-        "failing",
-        "-f",
-        "good.yaml",
-        "--wait=60s",
-    ]);
+    anneal.ok(&["up", "failing", "-f", "good.yaml", "--wait=120s"]);
 }
 
 #[test]
@@ -148,7 +138,7 @@ fn pause_blocks_new_actions_until_resume() {
     let (cluster, objects) = start();
     let anneal = cluster.anneal();
     write(&cluster, "stack.yaml", &objects.template(3, 2, 0.4));
-    anneal.ok(&["stack", "create", "work", "-f", "stack.yaml"]);
+    anneal.submit(&["work", "-f", "stack.yaml"]);
     anneal.ok(&["stack", "pause", "work"]);
     eventually("the running actions finish", TEST_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", "work"])?;
@@ -173,8 +163,7 @@ fn rollback_restores_last_settled_revision() {
     let anneal = cluster.anneal();
     write(&cluster, "one.yaml", &objects.template(1, 2, 0.0));
     anneal.ok(&[
-        "stack",
-        "create",
+        "up",
         "work",
         "-f",
         "one.yaml",
@@ -185,7 +174,7 @@ fn rollback_restores_last_settled_revision() {
     let bad = objects.template(1, 3, 0.0)
         + "  bad:\n    type: Anneal::Command\n    depends_on: o0_2\n    properties: { create: exit 1, read: exit 1 }\n";
     write(&cluster, "two.yaml", &bad);
-    let result = anneal.run(&["stack", "update", "work", "-f", "two.yaml", "--wait=90s"]);
+    let result = anneal.run(&["up", "work", "-f", "two.yaml", "--no-refresh", "--wait=90s"]);
     let stack = eventually("the rollback converges", TEST_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", "work"])?;
         if stack["status"] == "converged" {

@@ -10,8 +10,8 @@ use rustix::process::geteuid;
 use tokio::sync::Semaphore;
 
 /// Limits the number of concurrent runs under `cargo test`. A debug-build cluster under load uses
-/// most of a core. With more runs than cores, leases keep expiring and the runs take longer than they
-/// would in sequence.
+/// most of a core. With more runs than cores, leases keep expiring and the runs take longer than
+/// they would in sequence.
 static CONCURRENT_RUNS: Semaphore = Semaphore::const_new(2);
 
 /// Number of writes per client in each phase of a fault: when the fault starts, while it lasts, and

@@ -190,8 +190,7 @@ async fn plan_that_always_replaces_needs_approval_for_each_replacement() {
         },
     });
     fs::write(cluster.dir().join("stack.json"), template.to_string()).unwrap();
-    let create = ["stack", "create", STACK, "-f", "stack.json"];
-    anneal.ok(&[&create[..], &["--observe-interval=200ms"]].concat());
+    anneal.submit(&[STACK, "-f", "stack.json", "--observe-interval=200ms"]);
     await_held(&cluster, &["replace gateway"]).await;
     assert_eq!(writes(&cloud), ["created o1"]);
 

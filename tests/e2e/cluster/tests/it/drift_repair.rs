@@ -34,11 +34,7 @@ resources:
 fn create(cluster: &Cluster, flags: &[&str]) -> Anneal {
     fs::write(cluster.dir().join("stack.yaml"), template(cluster.dir())).expect("a template");
     let anneal = cluster.anneal();
-    anneal.ok(&[
-        &["stack", "create", "kept", "-f", "stack.yaml", "--wait=60s"],
-        flags,
-    ]
-    .concat());
+    anneal.ok(&[&["up", "kept", "-f", "stack.yaml", "--wait=60s"], flags].concat());
     anneal
 }
 
@@ -118,8 +114,7 @@ outputs:
     .expect("a template");
     let anneal = cluster.anneal();
     anneal.ok(&[
-        "stack",
-        "create",
+        "up",
         "kept",
         "-f",
         "stack.yaml",

@@ -10,7 +10,9 @@ use std::{
 };
 
 use anneal_client::{Read, StackName};
-use anneal_test_harness::{Cluster, Daemon, Objects, TEST_TIMEOUT, Variables, eventually};
+use anneal_test_harness::{
+    Cluster, CommandOutput, Daemon, Objects, TEST_TIMEOUT, Variables, eventually,
+};
 use anneal_test_support::isolated_command;
 use serde_json::{Map, json};
 
@@ -34,6 +36,8 @@ fn with_template(cluster: Cluster) -> (Cluster, Objects) {
         objects.template(LAYERS, WIDTH, 0.3),
     )
     .expect("a template");
+    // However late the test kills a member, the stack must still be unfinished.
+    objects.hold(LAYERS - 1);
     (cluster, objects)
 }
 
@@ -45,14 +49,6 @@ fn wait_until_in_flight(objects: &Objects) {
             created if created >= WIDTH / 2 => Ok(()),
             created => Err(format!("{created} created")),
         },
-    );
-}
-
-#[track_caller]
-fn assert_unfinished(objects: &Objects) {
-    assert!(
-        objects.present().len() < LAYERS * WIDTH,
-        "the apply finished before the kill"
     );
 }
 
@@ -95,12 +91,10 @@ fn converges_after_follower_is_killed() {
     let (mut cluster, objects) = start();
     let leader = cluster.leader();
     let follower = (0..3).find(|&n| n != leader).expect("two members follow");
-    cluster
-        .anneal()
-        .ok(&["stack", "create", "work", "-f", "stack.yaml"]);
+    cluster.anneal().submit(&["work", "-f", "stack.yaml"]);
     wait_until_in_flight(&objects);
     cluster.members[follower].kill();
-    assert_unfinished(&objects);
+    objects.release(LAYERS - 1);
     assert_converges_without_duplicates(&cluster, &objects);
     cluster.members[follower].restart();
     assert_deletion_leaves_nothing(&cluster, &objects);
@@ -147,7 +141,7 @@ fn client_example_sees_the_stack_converge_after_leader_is_killed() {
         log.contains("\ncreated ").then_some(()).ok_or(log)
     });
     cluster.members[leader].kill();
-    assert_unfinished(&objects);
+    objects.release(LAYERS - 1);
 
     let status = eventually("the example exits", TEST_TIMEOUT, || {
         example.exit_status().ok_or_else(|| example.log())
@@ -170,14 +164,12 @@ fn client_example_sees_the_stack_converge_after_leader_is_killed() {
 #[test]
 fn converges_after_all_members_are_killed() {
     let (mut cluster, objects) = start();
-    cluster
-        .anneal()
-        .ok(&["stack", "create", "work", "-f", "stack.yaml"]);
+    cluster.anneal().submit(&["work", "-f", "stack.yaml"]);
     wait_until_in_flight(&objects);
     for member in &mut cluster.members {
         member.kill();
     }
-    assert_unfinished(&objects);
+    objects.release(LAYERS - 1);
     for member in &mut cluster.members {
         member.restart();
     }
@@ -251,9 +243,10 @@ fn kill_leader_while_staging() -> bool {
     });
     let leader = cluster.leader();
     let before = applied_index(&cluster).expect("the members answer");
-    let mut create = anneal.command(&["stack", "create", "large", "-f", "large.json"]);
-    let mut create = create
+    let mut create = anneal.submit_command(&["large", "-f", "large.json"]);
+    let create = create
         .stdout(Stdio::null())
+        .stderr(Stdio::piped())
         .spawn()
         .expect("the binary starts");
     eventually(
@@ -266,8 +259,8 @@ fn kill_leader_while_staging() -> bool {
     );
     cluster.members[leader].kill();
     let killed = SystemTime::now();
-    let status = create.wait().expect("the process exits");
-    assert!(status.success(), "{status}");
+    let output = CommandOutput::from(create.wait_with_output().expect("the process exits"));
+    assert!(output.is_committed(), "{output:?}");
     eventually("the stack converges", TEST_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", "large"])?;
         let converged =
@@ -294,16 +287,7 @@ fn pending_signal_and_hook_survive_full_restart() {
     let hooks = "resource_registry: { resources: { app: { hooks: pre-create } } }";
     fs::write(cluster.dir().join("hooks.yaml"), hooks).expect("an environment");
     let anneal = cluster.anneal();
-    let create = [
-        "stack",
-        "create",
-        "web",
-        "-f",
-        "wait.yaml",
-        "-e",
-        "hooks.yaml",
-    ];
-    anneal.ok(&create);
+    anneal.submit(&["web", "-f", "wait.yaml", "-e", "hooks.yaml"]);
     let wait_for_reason = |resource: &str, reason: &str| {
         eventually(reason, TEST_TIMEOUT, || {
             let shown = anneal.json(&["resource", "show", "web", resource])?;

@@ -6,7 +6,8 @@
 use std::{os::unix::process::ExitStatusExt, path::Path, process::Stdio, time::Duration};
 
 use anneal_test_harness::{
-    Anneal, Damage, Launch, MemberProcess, TEST_TIMEOUT, Wal, eventually, failpoints, poll,
+    Anneal, CommandOutput, Damage, Launch, MemberProcess, TEST_TIMEOUT, Wal, eventually,
+    failpoints, poll,
 };
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -60,25 +61,16 @@ impl CrashScenario {
 
     /// Returns the client's error unless the create is acknowledged.
     fn create(&mut self, name: &str) -> Result<(), String> {
-        let create = [
-            "stack",
-            "create",
-            name,
-            "-f",
-            "empty.yaml",
-            "--timeout",
-            "5s",
-        ];
-        let mut command = self.anneal().command(&create);
+        let create = [name, "-f", "empty.yaml", "--yes", "--timeout", "5s"];
+        let mut command = self.anneal().submit_command(&create);
         let client = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
         let mut client = client.expect("the binary starts");
         let mut has_ended = || client.try_wait().expect("a child").is_some();
         let _ = poll(TEST_TIMEOUT, || has_ended() || self.member.has_exited());
         let _ = poll(CLIENT_GRACE, has_ended);
         client.kill().expect("a child");
-        let output = client.wait_with_output().expect("a child");
-        let error = String::from_utf8_lossy(&output.stderr).into_owned();
-        output.status.success().then_some(()).ok_or(error)
+        let output = CommandOutput::from(client.wait_with_output().expect("a child"));
+        output.is_committed().then_some(()).ok_or(output.err)
     }
 
     /// Creates up to `limit` uniquely named stacks in sequence, and stops early if the member
@@ -86,9 +78,7 @@ impl CrashScenario {
     fn create_stacks(&mut self, prefix: &str, limit: usize) {
         eventually("the member responds", TEST_TIMEOUT, || {
             match self.create("first") {
-                Err(error) if !error.contains("already exists") && !self.member.has_exited() => {
-                    Err(error)
-                }
+                Err(error) if !self.member.has_exited() => Err(error),
                 _ => Ok(()),
             }
         });

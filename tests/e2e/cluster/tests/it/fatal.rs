@@ -54,15 +54,7 @@ fn drive_until_exit(member: &mut MemberProcess, anneal: &Anneal, point: &str) ->
                 n += 1;
                 let (anneal, name) = (anneal.clone(), format!("s{n}"));
                 request = Some(thread::spawn(move || {
-                    anneal.run(&[
-                        "stack",
-                        "create",
-                        &name,
-                        "-f",
-                        "two.yaml",
-                        "--timeout",
-                        "5s",
-                    ])
+                    anneal.try_submit(&[&name, "-f", "two.yaml", "--timeout", "5s"])
                 }));
             }
             Err(member.log())
@@ -100,7 +92,7 @@ fn panic_in_critical_task_terminates_process() {
         eventually("the member serves requests again", TEST_TIMEOUT, || {
             tries += 1;
             let name = format!("again{tries}");
-            let result = anneal.run(&["stack", "create", &name, "-f", "two.yaml", "--wait"]);
+            let result = anneal.run(&["up", &name, "-f", "two.yaml"]);
             (result.code == 0).then_some(()).ok_or(result.err)
         });
     }

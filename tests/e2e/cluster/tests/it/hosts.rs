@@ -83,7 +83,7 @@ fn machine_id_is_hidden_but_legacy_host_id_is_kept() {
     let mut legacy = MemberProcess::start(before.clone());
     let anneal = machine.anneal(&legacy);
     assert_eq!(hosts(&anneal, 1), [id.as_str()]);
-    anneal.ok(&["stack", "create", "one", "-f", "one.yaml", "--wait"]);
+    anneal.ok(&["up", "one", "-f", "one.yaml"]);
     legacy.terminate(TEST_TIMEOUT);
     legacy = MemberProcess::start(Launch {
         flags: Vec::new(),

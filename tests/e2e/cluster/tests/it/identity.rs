@@ -18,7 +18,7 @@ fn up(cluster: &Cluster, stack: &str, resources: Value) {
 fn assert_create_rejected(cluster: &Cluster, stack: &str, resources: Value, reason: &str) {
     let file = write_template(cluster, stack, &resources);
     let anneal = cluster.anneal();
-    anneal.ok(&["stack", "create", stack, "-f", &file]);
+    anneal.submit(&[stack, "-f", &file]);
     eventually("the create is rejected", TEST_TIMEOUT, || {
         let events = anneal.ok(&["stack", "events", stack]).out;
         events.contains(reason).then_some(()).ok_or(events)
@@ -136,7 +136,7 @@ fn create_that_reuses_the_id_of_a_running_deletion_ends_with_its_object() {
                 .ok_or_else(|| case.to_owned())
         });
         let file = write_template(&cluster, &new, &page("new"));
-        anneal.ok(&["stack", "create", &new, "-f", &file]);
+        anneal.submit(&[&new, "-f", &file]);
         eventually("the create waits", TEST_TIMEOUT, || {
             let log = cluster.members[0].log();
             let is_waiting = log.matches("waiting for the deletion").count() > index;
@@ -287,7 +287,7 @@ fn forced_delete_spares_its_own_replacement() {
     up(&cluster, "moved", at(&old));
     let file = write_template(&cluster, "moved", &at(&new));
     let anneal = cluster.anneal();
-    anneal.ok(&["stack", "update", "moved", "-f", &file]);
+    anneal.submit(&["moved", "-f", &file]);
     await_blocked_by(&cluster, "moved", &new);
     assert!(new.exists());
 

@@ -87,7 +87,7 @@ fn include_cycle_is_rejected_and_every_member_survives() {
     fs::write(cluster.dir().join("cycle.yaml"), CYCLE).unwrap();
     let anneal = cluster.anneal();
     for command in [
-        &["stack", "create", "s", "-f", "cycle.yaml"][..],
+        &["up", "s", "-f", "cycle.yaml"][..],
         &["validate", "-f", "cycle.yaml"],
     ] {
         let result = anneal.run(command);
@@ -174,7 +174,7 @@ fn expansion_by_the_leader_fails_the_group_when_it_exceeds_the_step_limit() {
     fs::write(cluster.dir().join("counted.yaml"), COUNTED).unwrap();
     fs::write(cluster.dir().join("member.yaml"), COSTLY_MEMBER).unwrap();
     let anneal = cluster.anneal();
-    let result = anneal.run(&["stack", "create", "s", "-f", "counted.yaml", "--wait"]);
+    let result = anneal.run(&["up", "s", "-f", "counted.yaml"]);
     let output = result.out + &result.err;
     assert!(
         result.code != 0 && output.contains("more than 100000 steps"),

@@ -50,7 +50,7 @@ fn leader_stays_responsive_with_a_thousand_idle_connections() {
     let mut idle: Vec<TcpStream> = (0..1_000)
         .map(|_| TcpStream::connect(member.address()).expect("the kernel accepts the connection"))
         .collect();
-    anneal.ok(&["stack", "create", "one", "-f", "one.yaml", "--wait"]);
+    anneal.ok(&["up", "one", "-f", "one.yaml"]);
     let open = open_files(&member);
     assert!(open < FILES / 2, "{open} files are open");
     // The member must eventually close every idle connection, either to make room for a new
@@ -92,7 +92,5 @@ fn oversized_template_is_rejected_and_cluster_survives() {
         assert!(!member.has_exited(), "{}", member.log());
     }
     std::fs::write(cluster.dir().join("one.yaml"), TEMPLATE).expect("a template");
-    cluster
-        .anneal()
-        .ok(&["stack", "create", "one", "-f", "one.yaml", "--wait"]);
+    cluster.anneal().ok(&["up", "one", "-f", "one.yaml"]);
 }

@@ -60,7 +60,7 @@ fn logs_are_read_from_owning_host_with_secrets_redacted() {
     });
     let template = TEMPLATE.replace("HOME", &home.path().display().to_string());
     fs::write(home.path().join("web.yaml"), template).expect("a template");
-    let created = anneal.ok(&["stack", "create", "web", "-f", "web.yaml", "--wait"]);
+    let created = anneal.ok(&["up", "web", "-f", "web.yaml"]);
 
     let logs = |args: &[&str]| {
         anneal
@@ -72,7 +72,7 @@ fn logs_are_read_from_owning_host_with_secrets_redacted() {
     assert_eq!(lines[..2], ["with ****** and ******", "ready"], "{text}");
     assert!(lines[2].contains(" running since "), "{text}");
     let unredacted = logs(&["server", "--show-secrets"]);
-    let shown = anneal.ok(&["stack", "outputs", "web", "token", "--show-secrets"]);
+    let shown = anneal.ok(&["output", "web", "token", "--raw"]);
     let token = shown.out.trim();
     assert!(
         !token.is_empty() && unredacted.contains(&format!("with swordfish and {token}")),

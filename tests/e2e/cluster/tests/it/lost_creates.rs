@@ -18,9 +18,7 @@ fn tagged(service: &RestService, timeout_seconds: u64) -> Value {
 
 fn submit(cluster: &Cluster, resources: &Value) {
     let file = write_template(cluster, "shop", resources);
-    cluster
-        .anneal()
-        .ok(&["stack", "create", "shop", "-f", &file]);
+    cluster.anneal().submit(&["shop", "-f", &file]);
 }
 
 fn wait_for_event(cluster: &Cluster, text: &str) {
@@ -105,7 +103,7 @@ fn object_that_was_resolved_as_present_is_deleted_as_declared() {
     resources["db"]["properties"]["url"] = format!("{}/others", service.url).into();
     resources["db"]["properties"]["body"]["name"] = "successor".into();
     let file = write_template(&cluster, "shop", &resources);
-    anneal.ok(&["stack", "update", "shop", "-f", &file]);
+    anneal.submit(&["shop", "-f", &file]);
     wait_for_event(&cluster, "replacing");
     anneal.ok(&["resource", "resolve", "shop", "db", "--present=7"]);
     eventually("the object is deleted", TEST_TIMEOUT, || {
@@ -136,7 +134,7 @@ fn object_that_was_resolved_as_present_is_updated_after_its_reference_is_removed
 
     let file = write_template(&cluster, "shop", &json!({"db": db(json!({"name": "new"}))}));
     let anneal = cluster.anneal();
-    anneal.ok(&["stack", "update", "shop", "-f", &file]);
+    anneal.submit(&["shop", "-f", &file]);
     anneal.ok(&["resource", "resolve", "shop", "db", "--present=7"]);
     wait_until_converged(&cluster);
     assert_eq!(service.names(), ["new"]);

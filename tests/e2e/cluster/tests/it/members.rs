@@ -311,11 +311,7 @@ resources: {{made: {{type: 'Anneal::File', properties: {{path: {file:?}, content
     // The drained state must survive a restart.
     cluster.members[0].restart();
     eventually("the member accepts a stack", TEST_TIMEOUT, || {
-        let result = anneal.run(&["stack", "create", "shop", "-f", template]);
-        match result.code {
-            0 => Ok(()),
-            _ => Err(result.err),
-        }
+        anneal.try_submit(&["shop", "-f", template])
     });
     eventually(
         "the explanation names the drained engine",

@@ -3,7 +3,7 @@
 
 use std::{fs, path::Path};
 
-use anneal_test_harness::{Cluster, TEST_TIMEOUT, eventually};
+use anneal_test_harness::{Anneal, Cluster, TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -55,6 +55,14 @@ fn files(site: &Path) -> Vec<String> {
     names
 }
 
+#[track_caller]
+fn assert_creates_no_revision(anneal: &Anneal, stack: &str, flags: &[&str]) {
+    let revision = || anneal.json(&["stack", "show", stack]).expect("a stack")["revision"].take();
+    let before = revision();
+    anneal.submit(&[&[stack], flags].concat());
+    assert_eq!(revision(), before);
+}
+
 #[test]
 fn group_of_templates_is_created_scaled_patched_and_rolled_back() {
     let home = TempDir::with_prefix("anneal-test-").expect("a directory");
@@ -73,7 +81,7 @@ fn group_of_templates_is_created_scaled_patched_and_rolled_back() {
     let cluster = Cluster::start(1, &[]);
     let anneal = cluster.anneal();
 
-    anneal.ok(&["stack", "create", "site", "-f", &template, "--wait=2m"]);
+    anneal.ok(&["up", "site", "-f", &template, "--wait=2m"]);
     assert_eq!(files(&site), ["index", "page0", "page1"]);
     let read = |name: &str| fs::read_to_string(site.join(name)).expect("a file");
     assert_eq!(
@@ -86,25 +94,20 @@ fn group_of_templates_is_created_scaled_patched_and_rolled_back() {
     // Growing the group creates only the new member and leaves existing members untouched.
     let before = fs::metadata(site.join("page0")).and_then(|metadata| metadata.modified());
     anneal.ok(&[
-        "stack",
-        "update",
+        "up",
         "site",
         "-f",
         &template,
         "-p",
         "count=3",
+        "--no-refresh",
         "--wait=2m",
     ]);
     assert_eq!(files(&site), ["index", "page0", "page1", "page2"]);
     assert_eq!(read("index"), "page0 page1 page2");
     let after = fs::metadata(site.join("page0")).and_then(|metadata| metadata.modified());
     assert_eq!(before.expect("a time"), after.expect("a time"));
-    let again = anneal.ok(&["stack", "update", "site", "-f", &template, "-p", "count=3"]);
-    assert!(
-        again.out.contains(": no changes, revision"),
-        "{}",
-        again.out
-    );
+    assert_creates_no_revision(&anneal, "site", &["-f", &template, "-p", "count=3"]);
 
     let patch = write(
         "patch.yaml",
@@ -112,9 +115,8 @@ fn group_of_templates_is_created_scaled_patched_and_rolled_back() {
     );
     anneal.ok(&["stack", "patch", "site", "-f", &patch, "--wait=2m"]);
     assert_eq!(files(&site), ["index", "more", "page0"]);
-    let outputs = || anneal.json(&["stack", "outputs", "site"]).expect("outputs");
-    let names = |value: &Value| value["names"].clone();
-    assert_eq!(names(&outputs()), json!({ "0": "page0" }), "{}", outputs());
+    let names = anneal.json(&["output", "site", "names"]);
+    assert_eq!(names, Ok(json!({ "0": "page0" })));
 
     anneal.ok(&["stack", "rollback", "site", "--to=2", "--wait=2m"]);
     assert_eq!(files(&site), ["index", "page0", "page1", "page2"]);
@@ -145,7 +147,7 @@ fn group_size_follows_count_from_resource_attribute() {
     let cluster = Cluster::start(1, &[]);
     let anneal = cluster.anneal();
 
-    anneal.ok(&["stack", "create", "counted", "-f", &template, "--wait=2m"]);
+    anneal.ok(&["up", "counted", "-f", &template, "--wait=2m"]);
     eventually("three members are created", TEST_TIMEOUT, || {
         let files = files(&site);
         (files == ["0", "1", "2", "all"])
@@ -159,9 +161,7 @@ fn group_size_follows_count_from_resource_attribute() {
         "{all}: must be created only after all members are known"
     );
 
-    anneal.ok(&[
-        "stack", "update", "counted", "-f", &template, "-p", "wanted=1",
-    ]);
+    anneal.submit(&["counted", "-f", &template, "-p", "wanted=1"]);
     eventually("one member remains", TEST_TIMEOUT, || {
         let files = files(&site);
         (files == ["0", "all"])
@@ -206,7 +206,7 @@ fn scaling_policy_signal_respects_group_limits() {
                 .ok_or(format!("{files} files, {stack}"))
         });
     };
-    anneal.ok(&["stack", "create", "scaled", "-f", &template, "--wait=2m"]);
+    anneal.ok(&["up", "scaled", "-f", &template, "--wait=2m"]);
     wait_for_group(1);
     for count in [2, 3, 3] {
         anneal.ok(&["resource", "signal", "scaled", "more"]);
@@ -215,7 +215,7 @@ fn scaling_policy_signal_respects_group_limits() {
     // Neither of these commands may shrink the group from three members. Resubmitting the template
     // keeps the scaled size. The scale-down policy `less` ignores the signal, because its cooldown
     // period has not ended.
-    anneal.ok(&["stack", "update", "scaled", "-f", &template]);
+    anneal.submit(&["scaled", "-f", &template]);
     anneal.ok(&["resource", "signal", "scaled", "less"]);
     wait_for_group(3);
     anneal.ok(&["stack", "delete", "scaled", "--wait=2m"]);
@@ -243,12 +243,10 @@ fn pause_between_batches_survives_member_restart() {
     fs::write(&template, text).expect("a template");
     let mut cluster = Cluster::start(1, &[]);
     let anneal = cluster.anneal();
-    let update = [
-        "stack", "update", "rolled", "-f", &template, "-p", "word=new",
-    ];
+    let update = ["rolled", "-f", &template, "-p", "word=new"];
 
-    anneal.ok(&["stack", "create", "rolled", "-f", &template, "--wait=2m"]);
-    anneal.ok(&update);
+    anneal.ok(&["up", "rolled", "-f", &template, "--wait=2m"]);
+    anneal.submit(&update);
     eventually("the pause begins", TEST_TIMEOUT, || {
         let pause = anneal.json(&["resource", "show", "rolled", "files//pause1"])?;
         let reason = pause["reason"].as_str().unwrap_or_default();
@@ -276,7 +274,7 @@ fn pause_between_batches_survives_member_restart() {
             .as_secs()
             >= 4
     );
-    let again = anneal.ok(&update);
+    let again = anneal.submit(&update);
     assert!(
         again.out.contains(": no changes, revision"),
         "{}",
@@ -314,13 +312,13 @@ fn member_choice_and_cooldown_survive_a_leader_change_and_a_rollback() {
     let run = |command: &str| anneal.ok(&command.split(' ').collect::<Vec<_>>());
     let wait_for_group = |expected: &[&str]| {
         eventually("the group has its members", TEST_TIMEOUT, || {
-            let outputs = anneal.json(&["stack", "outputs", "pool"])?;
+            let outputs = anneal.json(&["stack", "show", "pool"])?["outputs"].take();
             let members = outputs["members"].as_object();
             let is_ready = members.is_some_and(|members| members.keys().eq(expected));
             is_ready.then_some(()).ok_or(format!("{outputs}"))
         });
     };
-    run("stack create pool -f pool.yaml --drift report --wait=2m");
+    run("up pool -f pool.yaml --drift report --wait=2m");
     run("resource mark pool pool/1");
     run("resource signal pool less");
     wait_for_group(&["0", "2"]);
@@ -328,17 +326,12 @@ fn member_choice_and_cooldown_survive_a_leader_change_and_a_rollback() {
     let leader = cluster.leader();
     cluster.members[leader].kill();
     run("resource signal pool less");
-    let again = run("stack update pool -f pool.yaml");
-    assert!(
-        again.out.contains(": no changes, revision"),
-        "{}",
-        again.out
-    );
-    run("stack update pool -f pool.yaml -p size=4 --wait=2m");
+    assert_creates_no_revision(&anneal, "pool", &["-f", "pool.yaml"]);
+    run("up pool -f pool.yaml -p size=4 --no-refresh --wait=2m");
     wait_for_group(&["0", "2", "3", "4"]);
     run("stack rollback pool --to=2 --wait=2m");
     wait_for_group(&["0", "2"]);
-    run("stack update pool -f pool.yaml -p size=4 --wait=2m");
+    run("up pool -f pool.yaml -p size=4 --no-refresh --wait=2m");
     wait_for_group(&["0", "2", "5", "6"]);
 }
 

@@ -1,8 +1,8 @@
 //! Tests that create OpenStack stacks through real members and verify the result against the
 //! cloud's own inventory and request journal.
 //!
-//! The cloud is the fake from `tests/fakes/openstack`. Tests that need neither fault injection nor the
-//! journal run against a real cloud if `ANNEAL_TEST_CLOUD` names an entry of `clouds.yaml`.
+//! The cloud is the fake from `tests/fakes/openstack`. Tests that need neither fault injection nor
+//! the journal run against a real cloud if `ANNEAL_TEST_CLOUD` names an entry of `clouds.yaml`.
 
 mod existing;
 mod ignore_changes;
@@ -59,7 +59,7 @@ async fn examples_converge_are_idempotent_and_delete_cleanly() {
             "{name} must have objects in the cloud"
         );
 
-        // Repeating `up` sends only reads, and `--no-look` sends no requests at all.
+        // Repeating `up` sends only reads, and `--no-refresh` sends no requests at all.
         let calls = |more: &[&str]| {
             let journal = cloud.fake.as_ref().map(FakeOpenStack::journal);
             anneal.ok(&[&up[..], more].concat());
@@ -69,7 +69,7 @@ async fn examples_converge_are_idempotent_and_delete_cleanly() {
         };
         let reads = calls(&[]);
         assert!(reads.iter().all(|it| it.method == "GET"), "{reads:#?}");
-        let more = calls(&["--no-look"]);
+        let more = calls(&["--no-refresh"]);
         assert!(
             more.is_empty(),
             "{name} is up to date, so no requests are expected: {more:#?}"
@@ -313,7 +313,7 @@ async fn request_outlasts_leases() {
         let resources = json!({ "net": { "type": "OS::Neutron::Net" } });
         let file = crate::rest_service::write_template(&cluster, "work", &resources);
         let anneal = cluster.anneal();
-        let created = anneal.run(&["stack", "create", "work", "-f", &file, "--wait=60s"]);
+        let created = anneal.run(&["up", "work", "-f", &file, "--wait=60s"]);
         let events = anneal.ok(&["stack", "events", "work"]).out;
         let is_interrupted = created.code != 0 || events.contains("unknown");
         (!is_interrupted).then_some(()).ok_or(events)
@@ -350,14 +350,7 @@ async fn crashes_and_lost_responses_cause_no_duplicates_or_leaks() {
         chance: SeededRng::from_seed(seed),
     };
 
-    anneal.ok(&[
-        "stack",
-        "create",
-        "work",
-        "-f",
-        "work.json",
-        "--observe-interval=0",
-    ]);
+    anneal.submit(&["work", "-f", "work.json", "--observe-interval=0"]);
     injector.kill_members(&CREATE_REQUESTS);
     eventually("the stack converges", FAULT_TIMEOUT, || {
         let stack = anneal.json(&["stack", "show", "work"])?;

@@ -211,7 +211,7 @@ fn objects_created_after_the_backup_are_adopted_or_announced() {
     });
     let file = write_template(&cluster, "shop", &resources);
     anneal.ok(&["cluster", "pause"]);
-    anneal.ok(&["stack", "create", "shop", "-f", &file]);
+    anneal.submit(&["shop", "-f", &file]);
     anneal.ok(&["cluster", "backup", "backup"]);
     let ordinary = anneal.ok(&["cluster", "resume"]);
     assert!(!ordinary.err.contains("warning"), "{ordinary:?}");
@@ -235,9 +235,9 @@ fn objects_created_after_the_backup_are_adopted_or_announced() {
     }
 
     // Import the existing object, as the warning advises.
-    anneal.ok(&["stack", "import", "shop", "keyed", "1"]);
+    anneal.submit(&["shop", "-f", &file, "--import", "keyed=1"]);
     let file = write_template(&cluster, "new", &json!({"twin": tagged("twin")}));
-    anneal.ok(&["stack", "create", "new", "-f", &file, "--adopt"]);
+    anneal.submit(&["new", "-f", &file, "--adopt"]);
     for (flags, expected) in [
         (&[][..], "blind in stack shop"),
         (&["--no-refresh"], "was recovered"),
@@ -282,7 +282,7 @@ fn an_object_replaced_after_the_backup_is_announced_and_can_be_adopted() {
         json!([pending[0]["action"], pending[0]["may_duplicate"]])
     };
     assert_eq!(preview(), json!(["create", true]));
-    anneal.ok(&["stack", "update", "shop", "-f", &file, "--adopt"]);
+    anneal.submit(&["shop", "-f", &file, "--adopt"]);
     assert_eq!(preview(), json!(["take_back", false]));
     anneal.ok(&["cluster", "resume"]);
     wait_until_converged(&anneal, "shop");
@@ -376,7 +376,7 @@ fn preview_lists_an_interrupted_update_and_its_dependent() {
         write_template(&cluster, "shop", &resources)
     };
     anneal.ok(&["up", "shop", "-f", &declare(1)]);
-    anneal.ok(&["stack", "update", "shop", "-f", &declare(2)]);
+    anneal.submit(&["shop", "-f", &declare(2)]);
     anneal_test_support::wait_for_path(&home.path().join("started"));
     anneal.ok(&["cluster", "backup", "backup"]);
     std::fs::write(home.path().join("open"), "").expect("a file");

@@ -21,8 +21,7 @@ fn leader_restarted_from_stale_directory_loses_no_writes() {
     .expect("a template");
     let template = template.to_str().expect("a UTF-8 path").to_owned();
     let create = |cluster: &Cluster, name: &str| {
-        let created = ["stack", "create", name, "-f", &template];
-        cluster.anneal().ok(&created);
+        cluster.anneal().submit(&[name, "-f", &template]);
     };
 
     create(&cluster, "before");

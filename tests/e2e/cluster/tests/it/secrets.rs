@@ -139,7 +139,7 @@ fn secret_appears_in_no_cluster_file_or_process_list() {
     fs::write(&file, template(cloud.url(), user_dir.path()).to_string()).expect("a template");
     let file = file.to_string_lossy().into_owned();
 
-    for (verb, secret) in ["create", "update"].into_iter().zip(PLANTED) {
+    for secret in PLANTED {
         let environment = user_dir.path().join("secret.yaml");
         fs::write(
             &environment,
@@ -148,7 +148,7 @@ fn secret_appears_in_no_cluster_file_or_process_list() {
         .expect("an environment");
         let environment = environment.to_string_lossy().into_owned();
 
-        anneal.ok(&["stack", verb, "secrets", "-f", &file, "-e", &environment]);
+        anneal.submit(&["secrets", "-f", &file, "-e", &environment]);
         eventually(
             "all resources except the failing command settle",
             TEST_TIMEOUT,
@@ -167,15 +167,12 @@ fn secret_appears_in_no_cluster_file_or_process_list() {
             },
         );
         let logs = ["resource", "logs", "secrets", "service", "--show-secrets"];
-        let printed = anneal.ok(&logs).out;
-        assert!(printed.contains(secret), "{printed}");
-        let outputs = anneal
-            .ok(&["stack", "outputs", "secrets", "--show-secrets"])
-            .out;
-        assert!(
-            outputs.contains(secret),
-            "an authorized user must see the secret: {outputs}"
-        );
+        eventually("the service prints the secret", TEST_TIMEOUT, || {
+            let printed = anneal.ok(&logs).out;
+            printed.contains(secret).then_some(()).ok_or(printed)
+        });
+        let told = anneal.ok(&["output", "secrets", "told", "--raw"]).out;
+        assert_eq!(told, secret, "an authorized user must see the secret");
         cluster.credentials().expect("keys").new_key();
         for member in &mut cluster.members {
             member.restart();

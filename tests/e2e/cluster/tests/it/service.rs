@@ -107,7 +107,7 @@ fn process_survives_member_restart_and_keeps_original_file_limit() {
     eventually("the member becomes leader", TEST_TIMEOUT, || {
         anneal.json(&["cluster", "members"])
     });
-    anneal.ok(&["stack", "create", "one", "-f", "one.yaml", "--wait"]);
+    anneal.ok(&["up", "one", "-f", "one.yaml"]);
     let outputs = || {
         let shown = anneal.json(&["stack", "show", "one"]).expect("a stack");
         let output = |name: &str| {

@@ -51,7 +51,8 @@ async fn result(flow: &FlowHandle) -> String {
 fn signals_are_received_in_order() {
     with_client(async |client| {
         let resources = json!({
-            "nap": Wait::sleep(SHORT),
+            "open": Wait::signal("open"),
+            "nap": Wait::sleep(SHORT).after("open"),
             "first": Wait::signal("vote").after("nap"),
             "last": Wait::signal("vote").following("first").timeout(WEEK),
         });
@@ -59,6 +60,8 @@ fn signals_are_received_in_order() {
         for vote in 1..=3 {
             flow.signal("vote", vote).await.unwrap();
         }
+        // All votes are stored before the flow waits for the first one.
+        flow.signal("open", true).await.unwrap();
         assert_eq!(result(&flow).await, "2");
         assert!(!flow.cancel().await.unwrap());
     });

@@ -58,18 +58,29 @@ impl Shop {
     }
 
     /// Creates or updates the stack `work`, which has a single invoice with the given properties.
-    fn declare(&self, verb: &str, properties: &serde_json::Value, extra_flags: &[&str]) {
+    fn submit(&self, properties: &serde_json::Value) {
         self.write(properties);
-        let arguments = ["stack", verb, "work", "-f", "work.json"];
-        self.cluster
-            .anneal()
-            .ok(&[arguments.as_slice(), extra_flags].concat());
+        self.cluster.anneal().submit(&["work", "-f", "work.json"]);
+    }
+
+    /// Like [`Self::submit`], but waits until the stack converges.
+    fn converge(&self, properties: &serde_json::Value) {
+        self.write(properties);
+        let up = [
+            "up",
+            "work",
+            "-f",
+            "work.json",
+            "--no-refresh",
+            "--wait=120s",
+        ];
+        self.cluster.anneal().ok(&up);
     }
 
     /// Starts creating an invoice. The call blocks until the file `waits_for` exists.
     fn start_blocking_create(&self, waits_for: &str) {
         let properties = json!({"customer": "ada", "waits_for": waits_for});
-        self.declare("create", &properties, &[]);
+        self.submit(&properties);
         self.wait_for_journal(&["made bill"]);
     }
 
@@ -141,25 +152,13 @@ fn worker_resource_is_created_updated_and_deleted() {
     let shop = Shop::start(1);
     let worker = shop.start_worker();
     // Pass `amount` as a string, as templates often do. The worker must still receive a number.
-    shop.declare(
-        "create",
-        &json!({"customer": "ada", "amount": "5"}),
-        &["--wait=60s"],
-    );
+    shop.converge(&json!({"customer": "ada", "amount": "5"}));
     let anneal = shop.cluster.anneal();
-    let owed = || anneal.ok(&["stack", "outputs", "work", "owed"]).out;
+    let owed = || anneal.ok(&["output", "work", "owed", "--raw"]).out;
     assert_eq!(owed().trim(), "5");
-    shop.declare(
-        "update",
-        &json!({"customer": "ada", "amount": 5}),
-        &["--wait=60s"],
-    );
+    shop.converge(&json!({"customer": "ada", "amount": 5}));
     assert_eq!(shop.journal(), ["made bill"], "the amount is unchanged");
-    shop.declare(
-        "update",
-        &json!({"customer": "ada", "amount": 7}),
-        &["--wait=60s"],
-    );
+    shop.converge(&json!({"customer": "ada", "amount": 7}));
     assert_eq!(owed().trim(), "7");
     shop.delete();
     assert_eq!(shop.journal(), ["made bill", "changed bill", "undone bill"]);
@@ -173,7 +172,7 @@ fn worker_types_are_validated_everywhere_and_resources_wait_for_worker() {
     shop.write(&json!({"custommer": "ada"}));
     for member in &shop.cluster.members {
         let anneal = Anneal::against(member.address(), shop.cluster.dir());
-        let rejected = anneal.run(&["stack", "create", "work", "-f", "work.json"]);
+        let rejected = anneal.run(&["up", "work", "-f", "work.json"]);
         assert_ne!(rejected.code, 0);
         let message = rejected.err;
         assert!(
@@ -183,7 +182,7 @@ fn worker_types_are_validated_everywhere_and_resources_wait_for_worker() {
             "{message}"
         );
     }
-    shop.declare("create", &json!({"customer": "ada"}), &[]);
+    shop.submit(&json!({"customer": "ada"}));
     let anneal = shop.cluster.anneal();
     eventually(
         "the explanation names the missing worker",
@@ -269,7 +268,7 @@ fn waiting_command_outlasts_a_lost_worker() {
     let shop = Shop::start(1);
     let worker = shop.start_worker();
     shop.write(&json!({"customer": "ada", "waits_for": "go"}));
-    let arguments = ["stack", "create", "work", "-f", "work.json", "--wait=90s"];
+    let arguments = ["up", "work", "-f", "work.json", "--wait=90s"];
     let mut command = shop.cluster.anneal().command(&arguments);
     let command = command.stdout(Stdio::null()).stderr(Stdio::piped());
     let mut command = command.spawn().expect("a command");

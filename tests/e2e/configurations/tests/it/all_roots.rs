@@ -22,7 +22,8 @@ const NET: &str = r#"
 /// A root that reads nothing.
 const LONE: &str = r#"resource "terraform_data" "lone" { input = "first" }"#;
 
-/// Returns `body` as a root in which `READ` stands for the outputs of the root beside it in `source`.
+/// Returns `body` as a root in which `READ` stands for the outputs of the root beside it in
+/// `source`.
 fn reading(source: &str, body: &str) -> String {
     let block = format!(
         "data \"terraform_remote_state\" \"source\" {{\n backend = \"local\"\n \

@@ -97,7 +97,6 @@ fn commands_that_need_a_members_code_are_refused() {
         ("heat import web", "move stacks from or to Heat"),
         ("validate ../web.yaml", "validate a template"),
         ("provider list --provider hashicorp/rehearsal", plugins),
-        ("stack import web --tfstate file", plugins),
     ] {
         assert_refused(&project.anneal(), command, task);
     }

@@ -52,7 +52,8 @@ pub(crate) fn served_with(source: &str, variables: &[(&str, &str)]) -> Project {
     project
 }
 
-/// Returns `anneal` as a job that passes `token` in a variable, a file in its home and another file.
+/// Returns `anneal` as a job that passes `token` in a variable, a file in its home and another
+/// file.
 pub(crate) fn job(project: &Project, anneal: Anneal, token: &str) -> Anneal {
     project.write("../job/.cloud/key", &format!("{token}-key"));
     project.write("../token-file", &format!("+{token}-file"));

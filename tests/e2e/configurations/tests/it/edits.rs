@@ -1,5 +1,5 @@
-//! Tests `import`, `taint`, `untaint`, `state mv` and `state rm`. None of them may change an object,
-//! neither at once nor in the background.
+//! Tests `import`, `taint`, `untaint`, `state mv` and `state rm`. None of them may change an
+//! object, neither at once nor in the background.
 
 use anneal_test_configurations::{Project, ROOT};
 
@@ -175,7 +175,8 @@ fn import_changes_nothing_until_the_next_apply() {
     edit(&project, &import("first", first["id"].as_str().unwrap()));
     assert_applies(&project, &[], &[]);
 
-    // One plan can hand an object to another address. Unless the plan forgets the old one, it warns.
+    // One plan can hand an object to another address. Unless the plan forgets the old one, it
+    // warns.
     let (source, heir) = (
         thing("first", ""),
         thing("a", "").replacen("\"a\"", "\"heir\"", 1),

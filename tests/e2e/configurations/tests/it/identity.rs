@@ -117,7 +117,6 @@ fn clones_share_a_stack_and_other_repositories_do_not() {
     assert_eq!(listing.lines().filter(|it| it.contains("infra")).count(), 1);
 
     // By now, the name in the saved plan belongs to another repository.
-    assert_fails(&project, "review request saved", "another configuration");
     ok(&project, "apply --yes saved");
     assert_eq!(ok(&project, "-chdir=other output -raw env"), "none");
     ok(&project, "apply ./other --yes -var env=search");
@@ -209,7 +208,7 @@ fn deletion_by_name_honours_an_unapplied_prevent_destroy() {
         r#"module "m""#,
         "moved {\n from = module.m\n to = module.n\n}\nmodule \"n\"",
     );
-    assert_fails(&project, "down app", "`prevent_destroy`");
+    assert_fails(&project, "stack delete app", "`prevent_destroy`");
     project.write("m/main.tf", "broken {");
     assert_fails(&project, "stack delete app", "cannot check the .tf files");
     std::fs::remove_file(project.path("main.tf")).unwrap();

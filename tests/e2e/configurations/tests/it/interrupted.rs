@@ -1,5 +1,5 @@
-//! Tests the command that follows an interrupted call. With local state, and in a paused stack, only
-//! that command has the call probed.
+//! Tests the command that follows an interrupted call. With local state, and in a paused stack,
+//! only that command has the call probed.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -12,7 +12,8 @@ use crate::edits::edit;
 use crate::lifecycle::{assert_applies, spawn_apply, thing};
 use crate::order::{clear_fault, fault};
 
-/// Returns a project whose apply was killed during the provisioner of an object without an identity.
+/// Returns a project whose apply was killed during the provisioner of an object without an
+/// identity.
 fn killed_in_provisioner() -> Project {
     let project = Project::new("").with_provider();
     project.install_provider("1.0.0", "REHEARSAL_IDENTITY=none");

@@ -339,17 +339,16 @@ fn stack_refuses_the_operations_that_its_language_lacks() {
     project.cloud.take_changes();
     let template = "heat_template_version: 2021-04-16\nresources:\n  n: {type: OS::Heat::None}\n";
     project.write("../hot.yaml", template);
-    project.ok(&["stack", "create", "hot", "-f", "../hot.yaml"]);
+    project.ok(&["up", "hot", "-f", "../hot.yaml"]);
 
     let (edit, check_out) = ("edit the configuration", "check out its files");
     for (command, verb, advice) in [
-        ("stack update ROOT -f ../hot.yaml", "apply a template", edit),
+        ("up ROOT -f ../hot.yaml", "apply a template", edit),
         ("stack suspend ROOT", "suspend", edit),
         ("stack rollback ROOT --to 1", "roll back", check_out),
         ("stack cancel ROOT --rollback", "roll back", check_out),
         ("review rollback ROOT --to 1", "roll back", check_out),
         ("stack snapshot take ROOT", "take or restore", check_out),
-        ("stack import ROOT x.a o0009", "import", "`import` block"),
         ("stack export ROOT", "export", "--tfstate"),
         ("apply . --yes --stack hot", "apply a Terraform", "--stack"),
     ] {
@@ -363,10 +362,8 @@ fn stack_refuses_the_operations_that_its_language_lacks() {
     project.assert_no_changes();
     assert!(project.cloud.take_changes().is_empty());
 
-    project.ok(&["down", "hot"]);
-    let error = project.fails(&["down"]);
-    assert!(error.contains("nothing was deleted"), "{error}");
-    project.ok(&["down", ROOT]);
+    project.ok(&["stack", "delete", "hot", "--wait"]);
+    project.ok(&["stack", "delete", ROOT, "--wait"]);
     assert!(project.cloud.names().is_empty());
 }
 

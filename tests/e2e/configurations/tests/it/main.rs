@@ -7,7 +7,7 @@ mod checks;
 mod client;
 mod cluster;
 mod commands;
-mod converter;
+
 mod credentials;
 mod deferral;
 mod deferred_errors;

@@ -1,4 +1,5 @@
-//! Tests that background checks back off while a provider fails, and that stacks recover afterwards.
+//! Tests that background checks back off while a provider fails, and that stacks recover
+//! afterwards.
 
 use anneal_test_configurations::{Project, ROOT};
 use serde_json::Value;

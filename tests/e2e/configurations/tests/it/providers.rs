@@ -283,7 +283,7 @@ fn repair_and_deletion_need_no_plan_after_a_change_of_credentials() {
     with_profile(&project, "second").run(&["stack", "check", ROOT, "--wait=120s"]);
     assert_eq!(project.cloud.names(), ["a", "b"]);
     project.cloud.remove("a");
-    with_profile(&project, "third").ok(&["down", ROOT, "--yes"]);
+    with_profile(&project, "third").ok(&["stack", "delete", ROOT, "--wait"]);
     assert_eq!(project.cloud.names(), [""; 0]);
 }
 

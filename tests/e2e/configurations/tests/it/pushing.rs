@@ -1,5 +1,5 @@
-//! Tests `state push` and `state replace-provider`, which must not change an object, neither at once
-//! nor in the background.
+//! Tests `state push` and `state replace-provider`, which must not change an object, neither at
+//! once nor in the background.
 
 use anneal_test_configurations::{Project, ROOT};
 use serde_json::{Value, json};

@@ -107,16 +107,6 @@ fn id_is_checked_with_the_credentials_of_the_run_or_not_at_all() {
     let checked = job.ok(&["stack", "resolve", ROOT, &taint(&id_of(&project))]);
     assert!(!checked.err.contains("warning"), "{checked:#?}");
     assert!(!project.path("../calls-member").exists());
-
-    // As in 0.4.0, the preview of an import reads with the member's credentials.
-    project.ok(&[
-        "stack",
-        "import",
-        ROOT,
-        "rehearsal_thing.a",
-        "typo",
-        "--preview",
-    ]);
 }
 
 #[test]
@@ -124,7 +114,7 @@ fn id_that_no_plugin_reads_needs_no_credentials() {
     let project = served("");
     let template = "heat_template_version: 2021-04-16\nresources: {a: {type: OS::Heat::None}}\n";
     project.write("../site.yaml", template);
-    project.ok(&["stack", "create", "site", "-f", "../site.yaml"]);
+    project.anneal().submit(&["site", "-f", "../site.yaml"]);
     let answer = ["resource", "resolve", "site", "a", "--present=x"];
     let error = project.fails(&[&answer[..], &["--pass-file", "../missing"]].concat());
     assert!(error.contains("is not waiting for an operator"), "{error}");

@@ -55,18 +55,18 @@ fn assert_only_host_is_shown(project: &Project, stack: &str, resources: &[&str])
     let changes = [format!("plan {file}"), format!("apply --yes {file}")];
     assert_hidden(&operator, &changes.each_ref().map(String::as_str));
     let viewer = viewer(project);
-    let reads = ["show", "outputs", "history", "events"].map(|it| format!("stack {it} {stack}"));
+    let reads = ["show", "history", "events"].map(|it| format!("stack {it} {stack}"));
     let resources = resources.iter();
     let resources = resources.map(|name| format!("resource show {stack} {name}"));
     for command in reads.into_iter().chain(resources) {
         assert_hidden(&operator, &[&command]);
         assert_hidden(&viewer, &[&command]);
     }
-    let outputs = ["stack", "outputs", stack, "--show-secrets"];
+    let outputs = ["stack", "show", stack, "--show-secrets"];
     let shown = operator.json(&outputs).unwrap();
-    assert_eq!(shown["url"], "swordfish@db.internal");
+    assert_eq!(shown["outputs"]["url"], "swordfish@db.internal");
     let shown = viewer.json(&outputs[..3]).unwrap();
-    assert_eq!(shown["host"], "db.internal");
+    assert_eq!(shown["outputs"]["host"], "db.internal");
     let refused = viewer.run(&outputs);
     assert!(!format!("{refused:?}").contains(SECRET), "{refused:?}");
     let exported = viewer.ok(&["stack", "export", stack]).out;

@@ -152,7 +152,9 @@ fn retried_deletion_goes_to_the_address_of_the_object() {
 
     edit(&project, "  app: {", "  # app: {");
     let address = address_of(&new);
-    project.ok(&["stack", "update", "app", "-f", "app.yaml", &address]);
+    project
+        .anneal()
+        .submit(&["app", "-f", "app.yaml", &address]);
     eventually(
         "the address has changed and the deletion has failed",
         TEST_TIMEOUT,

@@ -31,7 +31,8 @@ pub(super) fn measure(fleet: &Fleet) -> Vec<Figure> {
     let tokens = Vec::from_iter(jobs.iter().map(|job| job.cloud_token()));
     let hold = (fleet.gate).hold(move |call| call.is_lookup() && tokens.contains(&call.token));
     let mut plans = Vec::from_iter(jobs.iter().map(|job| job.start(&["plan"])));
-    // Plans that the cluster keeps in a queue never reach the provider. The table shows how many do.
+    // Plans that the cluster keeps in a queue never reach the provider. The table shows how many
+    // do.
     let _ = poll(LIMIT, || hold.calls().len() == PLANS);
     let beside = median_apply_seconds(fleet, small);
 

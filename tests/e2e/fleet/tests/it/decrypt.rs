@@ -52,8 +52,8 @@ impl DataKeys {
         String::from_utf8_lossy(&[stored, plain].concat()).into_owned()
     }
 
-    /// Decrypts from each marker to the next. GCM adds a key stream that depends only on the key and
-    /// the nonce, so encrypting again decrypts, without the value's length or associated data.
+    /// Decrypts from each marker to the next. GCM adds a key stream that depends only on the key
+    /// and the nonce, so encrypting again decrypts, without the value's length or associated data.
     fn decrypt(&self, stored: &[u8]) -> Vec<u8> {
         let windows = stored.windows(MARKER_BYTES).enumerate();
         let starts = Vec::from_iter(windows.filter_map(|(start, window)| {

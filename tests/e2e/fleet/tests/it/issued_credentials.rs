@@ -70,7 +70,8 @@ fn issued_tokens_serve_each_phase_and_reach_no_plan_disk_or_log() {
             .all(|call| call.token.starts_with(TOKEN_PREFIX))
     );
     assert!(!printed.contains(TOKEN_PREFIX), "{printed}");
-    // All tokens have one header. Executables contain the shorter prefix, by which they mask tokens.
+    // All tokens have one header. Executables contain the shorter prefix, by which they mask
+    // tokens.
     let (header, _) = calls[0].token.split_once('.').unwrap();
     assert_nothing_stores(&fleet, header);
 }

@@ -27,6 +27,12 @@ fn run(project: &Project, line: &str) -> String {
     output.out + &output.err
 }
 
+/// Submits a template without waiting for the stack, and returns both output streams.
+fn submit(project: &Project, arguments: &str) -> String {
+    let output = project.anneal().submit(&words(arguments));
+    output.out + &output.err
+}
+
 fn query(project: &Project, line: &str) -> Value {
     project.anneal().json(&words(line)).unwrap()
 }

@@ -48,12 +48,7 @@ fn secret_sets_a_parameter_of_its_namespace_and_is_never_stored_in_plain_text() 
     cluster.members[0].restart();
     cluster.wait_for_voters(1);
 
-    let address = || {
-        anneal
-            .json(&["stack", "outputs", "db", "--show-secrets"])
-            .unwrap()["address"]
-            .clone()
-    };
+    let address = || anneal.json(&["output", "db", "address"]).unwrap();
     anneal.ok(&["up", "db.yaml"]);
     assert_eq!(address(), "first-value@north");
     let mut elsewhere = anneal.command(&["up", "db.yaml", "--namespace", "shop"]);
@@ -113,7 +108,7 @@ fn secret_sets_a_parameter_of_its_namespace_and_is_never_stored_in_plain_text() 
     anneal.ok(&["up", "old.yaml", "-p", "password=first-value"]);
     let token = anneal.ok(&["token", "create", "eve", "--role", "viewer"]);
     fs::write(cluster.dir().join("eve.token"), token.out).unwrap();
-    let shown = anneal.ok(&["stack", "outputs", "old", "--token-file", "eve.token"]);
+    let shown = anneal.ok(&["stack", "show", "old", "--token-file", "eve.token"]);
     assert!(!shown.out.contains("first-value"), "{shown:?}");
 }
 

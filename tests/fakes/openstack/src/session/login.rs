@@ -93,7 +93,8 @@ impl Login {
         Ok(json!({ "name": self.require(name_setting)?, "domain": domain }))
     }
 
-    /// Returns the URL that `catalog` lists for one of `types`, in the selected region and interface.
+    /// Returns the URL that `catalog` lists for one of `types`, in the selected region and
+    /// interface.
     pub(super) fn catalog_url<'a>(&self, catalog: &'a Value, types: &[&str]) -> Option<&'a str> {
         let interface = self.get("interface").unwrap_or("public");
         let region = self.get("region_name");

@@ -64,11 +64,7 @@ fn changing_one_resource_causes_no_calls_for_others() {
 
     declare(1);
     let no_refresh = ["--observe-interval", "0", "--wait=300s"];
-    anneal.ok(&[
-        &["stack", "create", "many", "-f", "stack.yaml"],
-        &no_refresh[..],
-    ]
-    .concat());
+    anneal.ok(&[&["up", "many", "-f", "stack.yaml"], &no_refresh[..]].concat());
     let (created, _) = calls.take();
     assert_eq!(created["ApplyResourceChange"], RESOURCES);
     assert_eq!(
@@ -76,7 +72,14 @@ fn changing_one_resource_causes_no_calls_for_others() {
         "a single process should serve all resources: {created:?}"
     );
 
-    let update = ["stack", "update", "many", "-f", "stack.yaml", "--wait=300s"];
+    let update = [
+        "up",
+        "many",
+        "-f",
+        "stack.yaml",
+        "--no-refresh",
+        "--wait=300s",
+    ];
     anneal.ok(&update);
     assert_eq!(calls.take(), (BTreeMap::new(), 0));
 

@@ -58,10 +58,6 @@ impl Progress for Engine {
         self.was_absent.load(Relaxed)
     }
 
-    fn records_state(&self) -> bool {
-        true
-    }
-
     fn record_state<'a>(
         &'a self,
         object: &'a ObjectState,

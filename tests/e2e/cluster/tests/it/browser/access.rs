@@ -13,8 +13,8 @@ async fn sign_in_link_is_single_use_and_revocation_ends_session() {
         BrowserFixture::with_cluster(Cluster::start_secure(Variables::new(), 1, &[]), DESKTOP)
             .await;
     let browser = &fixture.browser;
-    fixture.declare("stack create shop --namespace blue", BLOCKED);
-    fixture.declare("stack create other", HEALTHY);
+    fixture.submit("shop --namespace blue", BLOCKED);
+    fixture.submit("other", HEALTHY);
     // Force the sign-in page to appear by sending an invalid token with every request. With no
     // token, the member would accept the browser as the local Unix user. After sign-in, the session
     // takes precedence over this header.
@@ -220,9 +220,7 @@ resources:
   a: { type: OS::Heat::None }
   b: { type: OS::Heat::None, depends_on: a }";
     fs::write(cluster.dir().join("stack.yaml"), template).expect("a file");
-    cluster
-        .anneal()
-        .ok(&["stack", "create", "web", "-f", "stack.yaml", "--wait"]);
+    cluster.anneal().ok(&["up", "web", "-f", "stack.yaml"]);
     let url = format!(
         "http://{}/ui/call/anneal.v1.Stacks/Overview",
         cluster.endpoints()

@@ -119,7 +119,7 @@ async fn every_page_fits_phone_and_has_labels_and_sufficient_contrast() {
     let long = format!(
         "  long: {{ type: OS::Heat::Value, properties: {{ value: {word} }} }}\ndescription: {word}\noutputs: {{ long: {{ value: {word} }} }}"
     );
-    fixture.declare("stack create shop", &format!("{BLOCKED}{long}"));
+    fixture.submit("shop", &format!("{BLOCKED}{long}"));
     for (page, last) in PAGES {
         fixture.visit(page).await;
         browser.wait_for_text(last).await;
@@ -151,7 +151,7 @@ async fn keyboard_and_screen_reader_can_reach_failure_cause() {
     let browser = &fixture.browser;
     fixture.declare("up blog", HEALTHY);
     fixture.declare("up mail", HEALTHY);
-    fixture.declare("stack create shop", BLOCKED);
+    fixture.submit("shop", BLOCKED);
     fixture.visit("stacks?order=name").await;
     tab_to(browser, ".rows a").await;
     browser.keys(&[DOWN]).await;
@@ -206,7 +206,7 @@ outputs:
   said: { value: "MARKUP" }
   link: { value: "javascript:alert(1)" }
 "#;
-    fixture.declare("stack create odd", &odd.replace("MARKUP", markup));
+    fixture.submit("odd", &odd.replace("MARKUP", markup));
     for (page, selector, text) in [
         ("", ".description", format!("{markup} \\u{{202e}}")),
         ("/resource/one", ".log", format!("red {markup}")),

@@ -87,7 +87,7 @@ async fn failed_stack_can_be_compared_rolled_back_and_deleted() {
         .wait_for_texts(".revisions strong", &["2", "1"])
         .await;
     let broken = "  net: { type: Anneal::Command, properties: { create: [DIR/missing] } }";
-    fixture.declare("stack update site", &(site("three") + broken));
+    fixture.submit("site", &(site("three") + broken));
     fixture.wait_for_status(3, "failed").await;
     browser
         .wait_for_texts(".revisions strong", &["3", "2", "1"])
@@ -173,7 +173,7 @@ resources:
 async fn paused_stack_starts_no_actions_until_resumed() {
     let fixture = BrowserFixture::new(DESKTOP).await;
     let browser = &fixture.browser;
-    fixture.declare("stack create work", GATED);
+    fixture.submit("work", GATED);
     browser.press("work").await;
     browser
         .wait_for_texts(".box.is-in_flight .name", &["slow"])
@@ -226,7 +226,7 @@ async fn deletion_can_be_paused() {
 async fn ui_survives_member_restart_and_resolves_resource_on_hold() {
     let mut fixture = BrowserFixture::new(DESKTOP).await;
     let browser = &fixture.browser;
-    fixture.declare("stack create work", GATED);
+    fixture.submit("work", GATED);
     fixture.visit("stacks/default/work/resource/slow").await;
     browser.wait_for_text_in(".log", "in progress").await;
     fixture.cluster.members[0].kill();

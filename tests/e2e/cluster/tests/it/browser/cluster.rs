@@ -12,7 +12,7 @@ async fn cluster_page_shows_load_alarms_and_lost_quorum() {
     let mut fixture =
         BrowserFixture::with_cluster(Cluster::start(2, &["--capacity", "7"]), DESKTOP).await;
     let browser = &fixture.browser;
-    fixture.declare("stack create work", GATED);
+    fixture.submit("work", GATED);
     fixture.visit("cluster").await;
     browser.wait_for_text_in(MEMBERS, "leader\tnone").await;
     browser.wait_for_text_in(ENGINES, "1 of 7").await;

@@ -77,10 +77,18 @@ impl BrowserFixture {
         format!("heat_template_version: 2021-04-16\n{text}")
     }
 
-    /// Runs a command, such as `stack create shop`, with `text` as its template.
+    /// Runs a command, such as `up shop`, with `text` as its template.
     pub(crate) fn declare(&self, command: &str, text: &str) {
         self.write("stack.yaml", &self.template(text));
         self.anneal(&format!("{command} -f stack.yaml"));
+    }
+
+    /// Submits `text` as a template without waiting for the stack. `arguments` start with the
+    /// stack's name.
+    pub(crate) fn submit(&self, arguments: &str, text: &str) {
+        self.write("stack.yaml", &self.template(text));
+        let words = Vec::from_iter(arguments.split(' ').chain(["-f", "stack.yaml"]));
+        self.cluster.anneal().submit(&words);
     }
 
     pub(crate) fn anneal(&self, command: &str) {

@@ -144,7 +144,7 @@ async fn cancelled_change_is_rolled_back_through_a_plan() {
     let browser = &fixture.browser;
     fixture.declare("up work", &format!("resources:\n{PAGE}"));
     let slow = format!("{GATED}{}", PAGE.replace("one", "two"));
-    fixture.declare("stack update work", &slow);
+    fixture.submit("work", &slow);
     browser.press("work").await;
     browser
         .wait_for_texts(".box.is-settled .name", &["page"])

@@ -28,7 +28,7 @@ async fn waiting_resource_links_to_blocker_and_resumes_after_fix() {
         .chain(wide)
         .chain([depending_on("r0".into(), "web".into())])
         .collect();
-    fixture.declare("stack create shop", &format!("{BLOCKED}{others}"));
+    fixture.submit("shop", &format!("{BLOCKED}{others}"));
 
     browser.press("shop").await;
     fixture.wait_for_status(1, "failed").await;
@@ -54,7 +54,10 @@ async fn waiting_resource_links_to_blocker_and_resumes_after_fix() {
     browser.wait_for_text("Retrying net").await;
 
     symlink("/bin/true", fixture.cluster.dir().join("connect")).expect("a program");
-    fixture.anneal("stack update shop -f stack.yaml");
+    fixture
+        .cluster
+        .anneal()
+        .submit(&["shop", "-f", "stack.yaml"]);
     fixture.wait_for_status(1, "converged").await;
     browser.wait_for_texts(".box:not(.is-settled)", &[]).await;
     browser.wait_for_text_in(".events", "created").await;
@@ -71,7 +74,7 @@ async fn resource_panel_follows_start_removal_and_recreation() {
     let browser = &fixture.browser;
     let late = "  late: { type: Anneal::Command, depends_on: slow, properties: { create: 'echo at last' } }";
     let work = format!("{GATED}{late}");
-    fixture.declare("stack create work", &work);
+    fixture.submit("work", &work);
     fixture.visit("stacks/default/work/resource/late").await;
     browser.wait_for_text("waiting for slow").await;
     fixture.write("gate", "");
@@ -168,7 +171,7 @@ async fn collapsed_stack_lists_failed_running_and_waiting_resources() {
   web: { type: OS::Heat::Value, depends_on: zone, properties: { value: 1 } }
   zone: { type: Anneal::Command, properties: { create: [DIR/missing] } }
 ";
-    fixture.declare("stack create fleet", fleet);
+    fixture.submit("fleet", fleet);
     browser.press("fleet").await;
     browser
         .wait_for_text_in(".box.is-settled", "1,100 × None")

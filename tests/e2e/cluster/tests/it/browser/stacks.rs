@@ -20,7 +20,7 @@ async fn failed_stacks_sort_first_and_filters_narrow_the_list() {
     let browser = &fixture.browser;
     fixture.declare("up blog --tag public", HEALTHY);
     fixture.declare("up mail --namespace office", HEALTHY);
-    fixture.declare("stack create shop", BLOCKED);
+    fixture.submit("shop", BLOCKED);
     for expected in ["failed: net", "0 of 2", "created", " by "] {
         browser
             .wait_for_text_in(".rows > :first-child", expected)
@@ -66,7 +66,7 @@ async fn long_list_renders_only_visible_rows_and_is_searchable() {
         client.submit(&submission).await.expect("a stack");
     };
     stream::iter(1..count).for_each_concurrent(32, create).await;
-    fixture.declare("stack create zoo", BLOCKED);
+    fixture.submit("zoo", BLOCKED);
 
     fixture.visit("stacks").await;
     browser

@@ -53,7 +53,8 @@ async fn object_ids(cloud: &CloudProcess) -> Vec<String> {
     objects.into_iter().map(|object| object.id).collect()
 }
 
-/// Checks that the replacement of `db` waits for approval, and that the original object still exists.
+/// Checks that the replacement of `db` waits for approval, and that the original object still
+/// exists.
 async fn assert_held(cluster: &Cluster, cloud: &CloudProcess) {
     let anneal = cluster.anneal();
     eventually("the replacement is held", TEST_TIMEOUT, || {

@@ -123,7 +123,7 @@ async fn a_rollback_returns_the_port_to_the_old_server() {
     stack.converge(&working, &[]);
     let (succeeded, output) = stack.up(&failing, &["--on-failure=rollback"]);
     assert!(!succeeded, "{output}");
-    stack.converge(&working, &["--no-look"]);
+    stack.converge(&working, &["--no-refresh"]);
     assert_eq!(stack.id("vm"), old, "{output}");
     assert_eq!(device_of(&cloud, &port).await, old, "{output}");
 
@@ -144,7 +144,7 @@ async fn old_server_regains_port_when_successor_fails() {
     resources["vm"]["properties"]["user_data"] = json!("two");
     let (succeeded, output) = stack.up(&resources, &["--on-failure=rollback"]);
     assert!(!succeeded, "{output}");
-    stack.converge(&server_with_port(), &["--no-look"]);
+    stack.converge(&server_with_port(), &["--no-refresh"]);
     assert_eq!(stack.id("vm"), old);
     assert_eq!(device_of(&cloud, &port).await, old);
 }

@@ -30,11 +30,10 @@ fn write_template(fixture: &Fixture, resources: &Value) {
     fixture.write("app.json", &template.to_string());
 }
 
-/// Creates the stack `app` from the template of [`write_template`].
-fn create(fixture: &Fixture, resources: &Value, flags: &[&str]) {
+/// Creates the stack `app` from the template of [`write_template`], and waits until it converges.
+fn create(fixture: &Fixture, resources: &Value) {
     write_template(fixture, resources);
-    let command = ["stack", "create", "app", "-f", "app.json"];
-    fixture.cli().ok(&[&command, flags].concat());
+    fixture.cli().ok(&["up", "app", "-f", "app.json"]);
 }
 
 /// Requests a path of Heat's API as the viewer.
@@ -70,7 +69,7 @@ async fn encoded_secrets_and_secret_keys_are_masked() {
         "unmarked": resource("OS::Heat::Value", json!({"value": unmarked})),
         "keys": resource("OS::Heat::Value", json!({"value": {"get_param": "users"}})),
     });
-    create(&fixture, &resources, &["--wait"]);
+    create(&fixture, &resources);
     let attributes = |token: &str, name: &str| {
         let shown = fixture
             .cli_with(token)
@@ -104,11 +103,11 @@ async fn a_token_that_a_server_quotes_without_its_scheme_is_masked() {
     let fixture = Fixture::empty().await;
     let headers = json!({"Authorization": "Bearer PLANTED-token"});
     let properties = json!({"url": url, "headers": headers, "create": {}});
-    create(
+    write_template(
         &fixture,
         &json!({"user": {"type": "Anneal::Http", "properties": properties}}),
-        &[],
     );
+    fixture.cli().submit(&["app", "-f", "app.json"]);
     let viewer = fixture.cli_with(&fixture.viewer);
     let events = eventually("the request has failed", TEST_TIMEOUT, || {
         let events = viewer.ok(&["stack", "events", "app"]).out;
@@ -129,7 +128,7 @@ async fn the_error_of_a_failed_deletion_is_redacted_in_the_stack_reason() {
         let properties = json!({"path": root.path().join(name)});
         json!({"home": {"type": "Anneal::Directory", "properties": properties}})
     };
-    create(&fixture, &home("old"), &["--wait"]);
+    create(&fixture, &home("old"));
     // Make a provider's error message contain the secret. Deleting a non-empty directory fails with
     // a list of its files, so add a file that is named after the secret. The provider cannot know
     // that this name needs redaction.
@@ -176,7 +175,7 @@ async fn secret_properties_of_workers_are_masked_in_groups_and_excluded_resource
         "excluded": account("excluded", "card"),
     });
     resources["excluded"]["condition"] = false.into();
-    create(&fixture, &resources, &["--wait"]);
+    create(&fixture, &resources);
 
     let viewer = fixture.cli_with(&fixture.viewer);
     let export = viewer.ok(&["stack", "export", "app"]).out;

@@ -53,7 +53,7 @@ async fn no_call_gives_a_viewer_a_secret() {
     rest::call_all_as_viewer(&fixture, &mut viewer).await;
     let cli = fixture.cli_with(&fixture.viewer);
     for command in [
-        "stack outputs vault",
+        "stack show vault",
         "resource show vault random",
         "resource show vault handle",
     ] {
@@ -103,12 +103,18 @@ resources:
     let fixture = Fixture::empty().await;
     fixture.write("app.yaml", template);
     let admin = fixture.cli();
-    let declare = |verb, password| {
+    let declare = |password| {
         admin.ok(&[
-            "stack", verb, STACK, "-f", "app.yaml", "-p", password, "--wait",
+            "up",
+            STACK,
+            "-f",
+            "app.yaml",
+            "-p",
+            password,
+            "--no-refresh",
         ])
     };
-    declare("create", "password=first-secret");
+    declare("password=first-secret");
     admin.ok(&[
         "resource",
         "signal",
@@ -117,7 +123,7 @@ resources:
         "--id",
         "first-secret",
     ]);
-    declare("update", "password=second-secret");
+    declare("password=second-secret");
     let viewer = fixture.cli_with(&fixture.viewer);
     let logs = ["resource", "logs", STACK, "printer"];
     assert!(!viewer.ok(&logs).out.contains("-secret"));
@@ -149,7 +155,7 @@ async fn signals_are_audited_without_their_token_or_data() {
     let template = "heat_template_version: 2021-04-16
 resources: {handle: {type: OS::Heat::WaitConditionHandle}}";
     fixture.write("handle.yaml", template);
-    cli.ok(&["stack", "create", STACK, "-f", "handle.yaml", "--wait"]);
+    cli.ok(&["up", STACK, "-f", "handle.yaml"]);
     let token = fixture.attribute("handle", "token");
 
     let body = json!({ "id": "signal-id", "data": "signal-data" });

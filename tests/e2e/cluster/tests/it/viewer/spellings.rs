@@ -84,7 +84,6 @@ async fn no_output_shows_a_spelling_of_a_secret() {
         "resources app",
         "events app",
         "history app",
-        "outputs app",
         "explain app",
     ]
     .map(|command| format!("stack {command}"))
@@ -109,11 +108,7 @@ async fn no_output_shows_a_spelling_of_a_secret() {
         if role == "viewer" {
             check("viewer: output", &cli.ok(&["output", "app"]).out);
         }
-        let has_results = |command: &&String| {
-            ["stack show", "stack outputs"]
-                .iter()
-                .any(|start| command.starts_with(start))
-        };
+        let has_results = |command: &&String| command.starts_with("stack show");
         for command in (commands.iter()).filter(|it| role == "viewer" || !has_results(it)) {
             let arguments: Vec<_> = command.split(' ').chain(["-o", "json"]).collect();
             check(&format!("{role}: {command}"), &cli.ok(&arguments).out);

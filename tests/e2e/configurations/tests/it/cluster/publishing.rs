@@ -305,7 +305,6 @@ fn published_state_is_imported_only_after_its_stack_was_abandoned() {
         &["destroy", "--yes"][..],
         &["destroy", ROOT, "--yes"],
         &["stack", "delete", ROOT],
-        &["down", ROOT],
     ] {
         let error = project.fails(deletion);
         assert!(error.contains("serial 1, now 2"), "{deletion:?}: {error}");

@@ -5,8 +5,8 @@ use anneal_client::Text;
 use super::Api;
 use crate::lifecycle::thing;
 
-/// Asserts that applying `source` gives no proof for `reason`, and that the next apply, whose plan is
-/// empty, gives one.
+/// Asserts that applying `source` gives no proof for `reason`, and that the next apply, whose plan
+/// is empty, gives one.
 #[track_caller]
 fn assert_needs_one_more_plan(api: &Api, stack: &str, source: &str, reason: &str) {
     let request = api.request(stack, source);

@@ -132,7 +132,7 @@ fn sensitive_output_stays_masked_in_the_reader() {
         let text = text(anneal, args, 0);
         assert!(!text.contains(PASSWORD), "{args:?}: {text}");
     }
-    let revealed = project.ok(&["stack", "outputs", "web", "got", "--show-secrets"]);
+    let revealed = project.ok(&["output", "web", "got", "--raw"]);
     assert_eq!(revealed.out.trim(), PASSWORD);
 }
 

@@ -244,7 +244,7 @@ outputs:
     anneal.ok(&PLAN);
     apply_net(&project, "second");
     anneal.ok(&APPLY);
-    let got = anneal.ok(&["stack", "outputs", "app", "got"]).out;
+    let got = anneal.ok(&["output", "--stack", "app", "got", "--raw"]).out;
     assert_eq!(got.trim(), "second-a");
 }
 

@@ -71,8 +71,8 @@ impl<'a> Load<'a> {
         self.state().is_stopped = true;
     }
 
-    /// Merges the remaining pull requests, because an open review keeps its files. Also resolves the
-    /// held creates of cancelled jobs, which no job may have noticed.
+    /// Merges the remaining pull requests, because an open review keeps its files. Also resolves
+    /// the held creates of cancelled jobs, which no job may have noticed.
     pub(super) fn finish(&self) {
         let reviews = std::mem::take(&mut self.state().reviews);
         for (root, id) in reviews {

@@ -23,13 +23,14 @@ pub(super) struct Tofu<'a> {
 }
 
 impl<'a> Tofu<'a> {
-    /// Creates a second set of the objects of `roots`, in the cloud for which `job` has credentials.
+    /// Creates a second set of the objects of `roots`, in the cloud for which `job` has
+    /// credentials.
     pub(super) fn apply(flags: &Flags, mut job: Job, roots: &'a [Root]) -> Self {
         let program = flags.tofu.as_ref().expect("the flags were checked");
         // The test provider has no TLS. Without it, OpenTofu also starts any other plugin faster.
         job.set_variable("TF_DISABLE_PLUGIN_TLS", "1");
-        // OpenTofu rejects the key of the fleet's registry, so it gets the packages that `anneal init`
-        // has unpacked. All roots then link to the same files, which stay in memory.
+        // OpenTofu rejects the key of the fleet's registry, so it gets the packages that
+        // `anneal init` has unpacked. All roots then link to the same files, which stay in memory.
         let unpacked = Path::new(&job.variables["ANNEAL_HOST_DIR"]).join("providers");
         let sources = flags.mirror.iter().chain([&unpacked]).map(|directory| {
             let directory = path::absolute(directory).expect("a working directory");

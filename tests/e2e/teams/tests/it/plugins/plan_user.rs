@@ -14,7 +14,8 @@ use super::local_exec;
 const USER: &str = "61211";
 const PLAN_USER: &str = "61212";
 
-/// Returns a cluster with the namespace `red`, and with a directory `../open` that anybody can write.
+/// Returns a cluster with the namespace `red`, and with a directory `../open` that anybody can
+/// write.
 fn start() -> (Fixture, String) {
     require_root();
     let cluster = Fixture::start(1);

@@ -6,7 +6,8 @@ use anneal_test_configurations::Project;
 use serde_json::json;
 
 use super::{
-    assert_contains, assert_forbidden, query, run, template, wait_for_output, with_token, words,
+    assert_contains, assert_forbidden, query, run, submit, template, wait_for_output, with_token,
+    words,
 };
 
 const HARMLESS: &str = "resources: {other: {type: 'OS::Heat::None'}}";
@@ -80,11 +81,11 @@ fn no_kind_of_change_brings_a_forbidden_type_back() {
     run(&project, "stack snapshot take app");
     let snapshots = query(&project, "stack snapshot list app");
     let snapshot = snapshots[0]["id"].as_str().unwrap();
-    run(&project, "stack update app -f harmless.yaml --wait");
+    run(&project, "up app -f harmless.yaml --no-refresh");
     let reply = query(&project, "namespace set default --preset restricted");
     assert_eq!(reply["warnings"], json!([]));
     for line in [
-        "stack update app -f file.yaml",
+        "up app -f file.yaml",
         "stack patch app -f patch.yaml",
         "stack rollback app --to 1",
         "stack rollback app --to 1 --preview",
@@ -104,18 +105,18 @@ fn tightened_policy_freezes_a_stack_without_touching_its_objects() {
     let project = served();
     run(&project, "up app -f file.yaml");
     let restrict = "namespace set default --preset restricted";
-    let dry_run = run(&project, &format!("{restrict} --dry-run"));
-    assert_contains(&dry_run, "stack app is frozen");
+    let preview = run(&project, &format!("{restrict} --preview"));
+    assert_contains(&preview, "stack app is frozen");
     assert!(query(&project, "namespace show")["policy"].is_null());
     run(&project, restrict);
 
     project.write("../page", "edited");
     for line in [
         "stack check app",
-        "stack preview app -f harmless.yaml",
-        "stack update app -f harmless.yaml",
-        "stack import app page other",
-        "stack import app page other --preview",
+        "up app -f harmless.yaml --preview",
+        "up app -f harmless.yaml",
+        "apply --stack app --import page=other --yes",
+        "plan --stack app --import page=other",
         "resource restart app page",
         "stack delete app",
     ] {
@@ -132,11 +133,10 @@ fn accepted_change_is_checked_again_before_execution_and_is_not_rolled_back() {
     // Restrict the namespace to a pool that has no engines, so that no action runs until the policy
     // changes below.
     run(&project, "namespace set default --pool later");
-    run(&project, "stack create app -f file.yaml");
+    submit(&project, "app -f file.yaml");
     let careful = project.read("file.yaml").replace("/page", "/second");
     project.write("careful.yaml", &careful);
-    let create = "stack create careful -f careful.yaml --on-failure rollback";
-    run(&project, create);
+    submit(&project, "careful -f careful.yaml --on-failure rollback");
 
     let restrict = "namespace set default --preset restricted --clear pool";
     assert_contains(&run(&project, restrict), "the stack is also paused");
@@ -156,8 +156,8 @@ fn concurrent_submissions_cannot_exceed_a_limit_together() {
     let anneal = &project.anneal();
     thread::scope(|scope| {
         for index in 0..10 {
-            let line = format!("stack create s{index} -f harmless.yaml");
-            scope.spawn(move || anneal.run(&words(&line)));
+            let line = format!("s{index} -f harmless.yaml");
+            scope.spawn(move || anneal.try_submit(&words(&line)));
         }
     });
     assert_eq!(query(&project, "namespace show")["resources"], 3);

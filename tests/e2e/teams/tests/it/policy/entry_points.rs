@@ -13,7 +13,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-use super::{assert_contains, assert_forbidden, query, run, template, wait_for_output};
+use super::{assert_contains, assert_forbidden, query, run, submit, template, wait_for_output};
 
 /// A test case for a policy rule: `(rule name, forbidding flags, allowing flags, stack source)`.
 ///
@@ -310,7 +310,7 @@ parameters: {{size: {{type: string, default: a, constraints: [{{custom_constrain
 {PAIR}"
     );
     project.write("constraint.yaml", &template(&constraint));
-    let output = run(project, "stack create a -f constraint.yaml");
+    let output = submit(project, "a -f constraint.yaml");
     assert_contains(&output, "no provider supports these constraints");
     assert!(site.openstack.journal().is_empty());
 
@@ -320,7 +320,7 @@ parameters: {{size: {{type: string, default: a, constraints: [{{custom_constrain
 providers: {{r: {{source: registry.opentofu.org/hashicorp/rehearsal, config: {{get_param: c}}}}}}\n{PAIR}"
         );
         project.write("key.yaml", &template(&body));
-        let error = project.fails(&["stack", "create", "b", "-f", "key.yaml"]);
+        let error = project.fails(&["up", "b", "-f", "key.yaml"]);
         assert_contains(&error, "is reserved");
     }
 }

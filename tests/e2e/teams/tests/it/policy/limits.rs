@@ -163,7 +163,7 @@ fn values_that_are_unknown_until_the_apply_stay_within_the_limits() {
     let shown = project
         .anneal()
         .run(&words("up ../product.yaml --namespace default"));
-    let outputs = project.anneal().run(&words("stack outputs product"));
+    let outputs = project.anneal().run(&words("stack show product"));
     assert_contains(&(shown.err + &outputs.out + &outputs.err), "`max-memory`");
 }
 

@@ -3,7 +3,7 @@
 use anneal_test_configurations::Project;
 use anneal_test_support::{Launch, MemberProcess};
 
-use super::{query, run, template, wait_for_output};
+use super::{query, run, submit, template, wait_for_output};
 
 /// Writes `commands.yaml`, which declares four commands that run in the project's directory.
 fn write_commands(project: &Project, properties: &str) {
@@ -30,7 +30,7 @@ fn actions_reads_and_plans_run_only_in_the_pool() {
                       read: 'echo $WHERE >> log; test -e @NAME@'";
     write_commands(&project, properties);
     run(&project, "namespace set default --pool blue");
-    run(&project, "stack create web -f commands.yaml");
+    submit(&project, "web -f commands.yaml");
     wait_for_output(&project, "stack show web", "pool=blue");
     wait_for_output(&project, "resource explain web a", "pool=blue");
     assert!(!run(&project, "stack show web").contains("converged"));
@@ -62,9 +62,9 @@ fn stacks_of_a_namespace_share_its_limit_on_concurrent_actions() {
                   timeout_seconds: 90";
     write_commands(&project, create);
     run(&project, "namespace set default --max-concurrent-actions 2");
-    run(&project, "stack create first -f commands.yaml");
+    submit(&project, "first -f commands.yaml");
     wait_for_output(&project, "namespace show", "2 of 2");
-    run(&project, "stack create second -f commands.yaml");
+    submit(&project, "second -f commands.yaml");
     wait_for_output(&project, "stack show second", "max-concurrent-actions");
 
     write_commands(&project, "create: 'true'");

@@ -51,7 +51,7 @@ fn configuration_is_replaced_and_destroyed_only_through_a_review() {
     ann.ok(&format!(
         "review apply {id} --var session=new --var zone=west"
     ));
-    assert_eq!(ann.json("stack outputs app")["zone"], "south");
+    assert_eq!(ann.json("output --stack app zone"), "south");
 
     // An approved plan must be rejected as stale if it is applied with different variables. Here,
     // the plan uses the default value of `size`, and the apply overrides that value.
@@ -109,7 +109,7 @@ async fn planner_needs_an_isolated_namespace_and_receives_no_stored_secret() {
     assert_eq!(json["output_changes"]["copy"]["after"], "PLANTED-password");
     team.ann
         .fails("apply app.plan --yes", "plan again with --request-review");
-    team.approve_and_apply(&team.ci.review_id("review request app.plan"));
+    team.approve_and_apply(&team.ci.request("app --var password=unknown"));
 
     let client = Client::builder(&team.cluster.endpoints()).unwrap();
     let client = client.token(&team.ci.token).unwrap().build().unwrap();
@@ -140,11 +140,9 @@ async fn review_that_creates_a_stack_reads_terraforms_state_again() {
         (format!("review apply {id}"), id)
     };
     let stale = "has changed since the plan";
-    ann.ok("tofu plan -out=empty.plan");
-    let (create, _) = approved(ann.review_id("review request empty.plan"));
+    let (create, _) = approved(ann.review_id("tofu plan -request-review"));
     write(1);
     ann.fails(&create, stale);
-    ann.fails("review request empty.plan", stale);
 
     let (import, id) = approved(ann.request("--import-state"));
     write(2);

@@ -28,7 +28,6 @@ async fn unreviewed_changes_are_rejected_with_the_command_to_run() {
         for (command, advice) in [
             ("up web.yaml", "--request-review"),
             ("apply web.plan --yes", "--request-review"),
-            ("stack update web -f web.yaml", "--request-review"),
             ("stack patch web -f patch.yaml", "--request-review"),
             ("stack patch web -f guard.yaml", "--request-review"),
             ("apply --stack web --replace page --yes", "--request-review"),
@@ -37,7 +36,7 @@ async fn unreviewed_changes_are_rejected_with_the_command_to_run() {
                 "--request-review",
             ),
             ("destroy web --yes", "--destroy --request-review"),
-            ("down web", "--destroy --request-review"),
+            ("stack delete web", "--destroy --request-review"),
             ("stack abandon web", "deletion_policy: retain"),
             ("stack rollback web --to 1", "review rollback web --to 1"),
             ("stack cancel web --rollback", "review rollback web"),
@@ -64,7 +63,7 @@ async fn unreviewed_changes_are_rejected_with_the_command_to_run() {
     team.require("always");
     team.declare("unreviewed", "data");
     ann.fails("up web.yaml", HINT);
-    ann.fails("stack create other -f web.yaml", HINT);
+    ann.fails("up other -f web.yaml", HINT);
     ann.fails("stack suspend web", HINT);
     assert_eq!(team.page(), "planned");
 

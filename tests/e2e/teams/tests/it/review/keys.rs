@@ -121,14 +121,14 @@ fn chain_is_applied_in_rounds_that_each_need_an_approval() {
         again.out.contains("anneal review approve --key pr-1"),
         "{again:?}"
     );
-    assert_eq!(ben.json("stack outputs app")["value"], "old");
+    assert_eq!(ben.json("output --stack app value"), "old");
 
     ben.expect(APPROVE, 0, &json!({"app": "approved"}));
     let second = json!({"net": "already_applied", "app": "applied", "dns": "renewed"});
     ben.expect(APPLY, 1, &second);
     ben.expect(APPROVE, 0, &json!({"dns": "approved"}));
     ben.ok(APPLY);
-    assert_eq!(ben.json("stack outputs dns")["value"], "new");
+    assert_eq!(ben.json("output --stack dns value"), "new");
     let statuses = ci.roots("plan --all", 0, "/status");
     let mut all = statuses.as_object().unwrap().values();
     assert!(all.all(|it| it == "source_unchanged"), "{statuses}");
@@ -193,7 +193,7 @@ fn renewer_cannot_approve_a_change_of_theirs_at_the_end_of_a_chain() {
         team.ann.ok(&approve);
     }
     team.ben.ok(APPLY);
-    assert_eq!(team.ben.json("stack outputs dns")["value"], "from ben");
+    assert_eq!(team.ben.json("output --stack dns value"), "from ben");
 }
 
 #[test]

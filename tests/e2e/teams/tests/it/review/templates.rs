@@ -13,8 +13,7 @@ fn approved_plan_survives_failover_and_is_applied_exactly_once() {
     let mut team = Team::start(3);
     team.require("always");
     team.declare("reviewed", "data");
-    team.ci.ok("plan web.yaml --out web.plan");
-    let id = team.ci.review_id("review request web.plan");
+    let id = team.ci.request("web.yaml");
     let (approve, apply) = (
         format!("review approve {id} --yes"),
         format!("review apply {id}"),

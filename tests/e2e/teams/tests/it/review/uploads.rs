@@ -55,7 +55,7 @@ async fn only_changed_files_are_uploaded() {
         token: String::new(),
     };
     let has_sent_file = || sent.swap(0, Ordering::Relaxed) > BYTES;
-    let digest = || ann.json("stack outputs app")["digest"].clone();
+    let digest = || ann.json("output --stack app digest");
     team.write("app/main.tf", MAIN);
     team.write("app/app.zip", &"a".repeat(BYTES as usize));
     ann.ok("apply app --yes");

@@ -26,9 +26,8 @@ fn member_does_not_trust_its_own_requests_for_a_namespace() {
         "list",
         json!({ "resources": { "list": list, "process": process } }),
     );
-    shared
-        .run("red", &["stack", "create", "list", "-f", &file])
-        .unwrap();
+    let anneal = shared.cluster.anneal();
+    anneal.submit(&["list", "-f", &file, "--namespace", "red"]);
     for name in ["list", "process"] {
         eventually("the request is rejected", TEST_TIMEOUT, || {
             let shown = shared.run("red", &["resource", "show", "list", name])?;

@@ -114,7 +114,7 @@ fn teams_cannot_read_each_others_files_and_credentials() {
     for preview in [
         &["plan", "app.yaml", "--stack", "copy", "--adopt"][..],
         &["plan", "app.yaml", "--refresh"],
-        &["stack", "import", "app", "step", "id", "--preview"],
+        &["plan", "app.yaml", "--stack", "copy", "--import", "step=id"],
     ] {
         shared.template("app", json!({ "resources": planted }));
         fs::write(red.join("reader"), "").unwrap();

@@ -16,7 +16,7 @@ async fn watch_outlives_a_renewable_token_and_ends_with_a_static_token() {
     let issuer = FakeIssuer::start().await;
     let fixture = Fixture::start(1, true, &issuer.config("corp"));
     let person = fixture.cli(0, &[]);
-    person.ok(&["stack", "create", "shop", "-f", "stack.yaml"]);
+    person.submit(&["shop", "-f", "stack.yaml"]);
     let mut login = fixture.spawn(&person, &["login", "--no-browser"]);
     let url = wait_for_output(&login, "http://");
     let stray = anneal_test_support::http_client()

@@ -112,7 +112,7 @@ async fn cli_signs_in_with_both_flows_renews_and_signs_out() {
 async fn web_ui_signs_in_and_stays_live_after_the_token_expires() {
     let (fixture, _provider) = start();
     let (cli, browser) = (fixture.cli(0, &[]), Browser::open(1200, 800).await);
-    cli.ok(&["stack", "create", "shop", "-f", "stack.yaml"]);
+    cli.submit(&["shop", "-f", "stack.yaml"]);
     // Send an invalid token to force a sign-in. With no token at all, the member would authenticate
     // the browser as the local user.
     browser.devtools("Network.enable", json!({})).await;

@@ -112,10 +112,9 @@ async fn forwarded_calls_use_the_subject_for_history_audit_and_reviews() {
     let follower = fixture.cli(1 - fixture.cluster.leader(), &[("ANNEAL_TOKEN", &token)]);
     let identity = follower.json(&["whoami"]).unwrap();
     assert_eq!(identity["id"], format!("{}#u1", issuer.state().url));
-    let create = ["stack", "create", "shop", "-f", "stack.yaml"];
-    follower.ok(&create);
+    follower.submit(&["shop", "-f", "stack.yaml"]);
     assert_fails(
-        &follower.run(&[&create[..], &["--namespace", "data"]].concat()),
+        &follower.run(&["up", "shop", "-f", "stack.yaml", "--namespace", "data"]),
         "permission denied",
     );
     for command in [&["stack", "history", "shop"][..], &["cluster", "audit"]] {

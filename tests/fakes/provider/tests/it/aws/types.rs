@@ -1,5 +1,5 @@
-//! Runs every row of the table of AWS types with the real provider. `tests/compare/hcl/aws_types.py` starts
-//! moto, and passes the provider's selection.
+//! Runs every row of the table of AWS types with the real provider.
+//! `tests/compare/hcl/aws_types.py` starts moto, and passes the provider's selection.
 //!
 //! A key of `cases.json` is a type, and optionally a variant after a space. `by` says how the
 //! create is recovered; an entry without `by` is only a prerequisite. `updates_tags` is false if

@@ -2,8 +2,7 @@
 //! cloud's journal.
 
 mod export;
-mod migration;
-mod references;
+
 mod viewer;
 
 use std::collections::BTreeMap;
@@ -209,7 +208,7 @@ fn create_that_outlives_its_engine_is_not_repeated() {
         wait.display()
     ));
     let anneal = fixture.anneal();
-    anneal.ok(&["stack", "create", "stack", "-f", "stack.yaml"]);
+    anneal.submit(&["stack", "-f", "stack.yaml"]);
     eventually("the create is in flight", TEST_TIMEOUT, || {
         let shown = anneal.json(&["resource", "show", "stack", "slow"])?;
         if shown["phase"] == "in_flight" {

@@ -92,7 +92,7 @@ fn call_records_are_removed_once_results_are_committed() {
         "  one: { type: rehearsal_thing, properties: { name: one } }\n  two: { type: rehearsal_thing, properties: { name: two, fault: fail_after@create } }\n",
     );
     let anneal = fixture.anneal();
-    anneal.ok(&["stack", "create", "stack", "-f", "stack.yaml"]);
+    anneal.submit(&["stack", "-f", "stack.yaml"]);
     fixture.wait_for_output(&["stack", "explain", "stack"], &["it was done"]);
     // Anneal records each provider call in a file, and the failed call's file is still present.
     // This test needs the file to be left over. Abandon the stack, because a retry would remove the
@@ -133,19 +133,16 @@ fn hidden_region_cannot_change_until_a_lost_create_is_recovered() {
         ),
     );
     let anneal = fixture.anneal();
-    let file = ["-f", "stack.yaml"];
-    let create = ["stack", "create", "stack", "-p", "where=west"];
-    anneal.ok(&[&create[..], &file].concat());
+    anneal.submit(&["stack.yaml", "-p", "where=west"]);
     fixture.wait_for_call_record();
     fixture.cluster.members[0].kill();
     fixture.cluster.members[0].restart();
-    let update = ["stack", "update", "stack", "-p", "where=east"];
-    let update = [&update[..], &file].concat();
+    let update = ["up", "stack.yaml", "-p", "where=east", "--no-refresh"];
     let refused = anneal.run(&update);
     assert!(refused.err.contains("has not finished"), "{refused:?}");
     fs::remove_file(&wait).expect("failed to remove the wait file");
     fixture.wait_for_convergence("stack");
-    anneal.ok(&[&update[..], &["--wait"]].concat());
+    anneal.ok(&update);
     approve_move_to_new_region(&fixture);
     eventually(
         "the object is replaced in the new region",
@@ -168,9 +165,8 @@ fn changing_hidden_region_moves_objects_after_approval() {
         "  it: { type: rehearsal_thing, properties: { name: it } }\n",
     );
     let anneal = fixture.anneal();
-    let create = ["stack", "create", "stack", "-f", "stack.yaml", "--wait"];
-    anneal.ok(&[&create[..], &["-p", "where=west"]].concat());
-    let update = ["stack", "update", "stack", "-f", "stack.yaml", "--wait"];
+    anneal.ok(&["up", "stack.yaml", "-p", "where=west"]);
+    let update = ["up", "stack.yaml", "--no-refresh"];
     anneal.ok(&[&update[..], &["-p", "where=west"]].concat());
     anneal.ok(&["stack", "check", "stack", "--wait"]);
     assert_eq!(fixture.created().len(), 1);

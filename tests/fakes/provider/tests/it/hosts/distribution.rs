@@ -27,7 +27,7 @@ fn member_fetches_missing_provider_from_peer() {
         let stack = format!("of-{member}");
         fixture.declare(&stack, THING);
         let file = format!("{stack}.yaml");
-        anneal.ok(&["stack", "create", &stack, "-f", &file, "--wait"]);
+        anneal.ok(&["up", &stack, "-f", &file]);
         for other in members.iter().filter(|other| *other != member) {
             anneal.ok(&["cluster", "undrain", other]);
         }
@@ -52,7 +52,7 @@ fn missing_provider_error_suggests_install_command() {
     let mut fixture = MultiHostFixture::new(2, &[]);
     let anneal = fixture.anneal();
     fixture.declare("stack", THING);
-    anneal.ok(&["stack", "create", "stack", "-f", "stack.yaml", "--wait"]);
+    anneal.ok(&["up", "stack", "-f", "stack.yaml"]);
     for position in 0..2 {
         fixture.cluster.members[position].kill();
         fs::remove_dir_all(fixture.plugins(position))
@@ -69,7 +69,7 @@ fn missing_provider_error_suggests_install_command() {
         "the error suggests the install command",
         TEST_TIMEOUT,
         || {
-            let rejected = anneal.run(&["stack", "update", "stack", "-f", "stack.yaml"]);
+            let rejected = anneal.run(&["up", "stack.yaml", "--no-refresh"]);
             let is_reported = rejected.code != 0 && rejected.err.contains(expected);
             is_reported
                 .then_some(())
@@ -82,7 +82,7 @@ fn missing_provider_error_suggests_install_command() {
         "stack",
         "  it: { type: rehearsal_thing, properties: { name: it, value: 2 } }\n",
     );
-    anneal.ok(&["stack", "update", "stack", "-f", "stack.yaml", "--wait"]);
+    anneal.ok(&["up", "stack", "-f", "stack.yaml", "--no-refresh"]);
 }
 
 #[test]

@@ -102,8 +102,7 @@ impl MultiHostFixture {
             wait.display()
         );
         self.declare("stack", &resource);
-        self.anneal()
-            .ok(&["stack", "create", "stack", "-f", "stack.yaml"]);
+        self.anneal().submit(&["stack", "-f", "stack.yaml"]);
         let member = eventually("the create is running", TEST_TIMEOUT, || {
             let shown = self.anneal().json(&["resource", "show", "stack", "slow"])?;
             let reason = shown["reason"].as_str().unwrap_or_default();

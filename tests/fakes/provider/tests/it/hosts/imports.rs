@@ -14,7 +14,7 @@ fn crashed_create_does_not_adopt_object_of_another_stack() {
         format!("  it: {{ type: rehearsal_thing, properties: {{ name: one{extra} }} }}\n")
     };
     fixture.declare("first", &thing(""));
-    anneal.ok(&["stack", "create", "first", "-f", "first.yaml", "--wait"]);
+    anneal.ok(&["up", "first", "-f", "first.yaml"]);
     let created = fixture.created();
 
     let crash_file = fixture.path("dies");
@@ -24,7 +24,7 @@ fn crashed_create_does_not_adopt_object_of_another_stack() {
         crash_file.display()
     );
     fixture.declare("second", &thing(&fault));
-    anneal.ok(&["stack", "create", "second", "-f", "second.yaml"]);
+    anneal.submit(&["second", "-f", "second.yaml"]);
     let held = [created[0].as_str(), "may have existed before"];
     fixture.wait_for_output(&["stack", "events", "second"], &held);
     // The pause keeps the create from crashing again.
@@ -48,17 +48,18 @@ fn import_rejects_object_owned_by_another_stack() {
         format!("  it: {{ type: rehearsal_thing, properties: {{ name: one{extra} }} }}\n")
     };
     fixture.declare("first", &thing(""));
-    anneal.ok(&["stack", "create", "first", "-f", "first.yaml", "--wait"]);
+    anneal.ok(&["up", "first", "-f", "first.yaml"]);
     let created = fixture.created();
 
     // The create fails, so the second stack has no object of its own.
     fixture.declare("second", &thing(", fault: fail_before@create"));
-    anneal.ok(&["stack", "create", "second", "-f", "second.yaml"]);
+    anneal.submit(&["second", "-f", "second.yaml"]);
     fixture.wait_for_output(
         &["stack", "explain", "second"],
         &["rehearsed: nothing was done"],
     );
-    let import = ["stack", "import", "second", "it", &created[0]];
+    let import = format!("it={}", created[0]);
+    let import = ["up", "second.yaml", "--import", &import, "--no-refresh"];
     // The failed create is retried in the background, and an import is refused during an attempt.
     let import_between_attempts = || {
         eventually("no attempt is in progress", TEST_TIMEOUT, || {
@@ -135,7 +136,7 @@ fn object_owned_by_another_stack_is_not_adopted() {
     );
     let anneal = fixture.anneal();
     anneal.ok(&["up", "stack.yaml"]);
-    anneal.ok(&["stack", "create", "other", "-f", "stack.yaml", "--adopt"]);
+    anneal.submit(&["other", "-f", "stack.yaml", "--adopt"]);
     fixture.wait_for_output(&["stack", "events", "other"], &["is held by"]);
     anneal.ok(&["stack", "delete", "other", "--wait=90s"]);
     assert_eq!(fixture.deleted(), [""; 0]);

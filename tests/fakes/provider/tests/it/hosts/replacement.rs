@@ -63,14 +63,7 @@ fn unchanged_attribute_does_not_replace_dependents_during_replacement() {
 "
         );
         fixture.declare("stack", &things);
-        let verb = if fixture.created().is_empty() {
-            "create"
-        } else {
-            "update"
-        };
-        fixture
-            .anneal()
-            .ok(&["stack", verb, "stack", "-f", "stack.yaml"]);
+        fixture.anneal().submit(&["stack.yaml"]);
     };
     update("here", "here");
     fixture.wait_for_convergence("stack");

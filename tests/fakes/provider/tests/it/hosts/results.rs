@@ -11,7 +11,6 @@ use super::fixture::{MultiHostFixture, install};
 const LEGACY: &[(&str, &str)] = &[("REHEARSAL_LEGACY", "1")];
 const UP: &[&str] = &["up", "stack.yaml"];
 const INCONSISTENT: &str = "inconsistent result after apply for rehearsal_thing: ";
-const UPDATE: &[&str] = &["stack", "update", "stack", "-f", "stack.yaml"];
 
 impl MultiHostFixture {
     /// Declares a stack with a single object whose operations fail with `fault`. The fault is
@@ -67,7 +66,7 @@ fn failed_update_stays_failed_until_it_is_applied() {
     fixture.anneal().ok(UP);
     fixture.enable_fault();
     fixture.declare_faulty("fail_with_plan", "comment: new");
-    fixture.anneal().ok(UPDATE);
+    fixture.anneal().submit(&["stack.yaml"]);
     fixture.wait_for_attempts(2);
     let shown = fixture.anneal().json(&["resource", "show", "stack", "it"]);
     assert_eq!(shown.unwrap()["attributes"]["comment"], "old");
@@ -86,10 +85,10 @@ fn reverting_a_failed_update_writes_the_old_value_again() {
     fixture.anneal().ok(UP);
     fixture.enable_fault();
     fixture.declare_faulty("fail_with_plan", "comment: new");
-    fixture.anneal().ok(UPDATE);
+    fixture.anneal().submit(&["stack.yaml"]);
     fixture.wait_for_attempts(1);
     fixture.declare_faulty("fail_with_plan", "comment: old");
-    fixture.anneal().ok(UPDATE);
+    fixture.anneal().submit(&["stack.yaml"]);
     fixture.wait_for_attempts(2);
     fixture.disable_fault();
     fixture.wait_for_convergence("stack");
@@ -114,7 +113,7 @@ fn result_of_an_update_that_outlives_its_engine_is_kept() {
     fixture.anneal().ok(UP);
     fixture.enable_fault();
     fixture.declare_faulty("hang", "comment: new");
-    fixture.anneal().ok(UPDATE);
+    fixture.anneal().submit(&["stack.yaml"]);
     eventually("the update takes effect", TEST_TIMEOUT, || {
         fixture
             .updated()
@@ -209,7 +208,7 @@ fn create_without_a_state_is_not_repeated_when_no_object_is_found() {
     fixture.enable_fault();
     fixture.declare_faulty("ignore@create", "value: 1");
     let anneal = fixture.anneal();
-    anneal.ok(&["stack", "create", "stack", "-f", "stack.yaml"]);
+    anneal.submit(&["stack", "-f", "stack.yaml"]);
     fixture.wait_for_output(&["stack", "explain", "stack"], &["resource resolve"]);
     fixture.disable_fault();
     anneal.ok(&["resource", "resolve", "stack", "it", "--absent"]);
@@ -310,7 +309,7 @@ fn object_is_not_deleted_for_a_successor_that_cannot_be_planned() {
     fixture.declare_faulty("none", "place: here");
     fixture.anneal().ok(UP);
     fixture.declare_faulty("reject_create", "place: there");
-    fixture.anneal().ok(UPDATE);
+    fixture.anneal().submit(&["stack.yaml"]);
     fixture.wait_for_output(
         &["stack", "explain", "stack"],
         &["cannot plan a new object"],

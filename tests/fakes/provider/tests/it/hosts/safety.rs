@@ -9,7 +9,7 @@ use tempfile::NamedTempFile;
 use super::fixture::MultiHostFixture;
 
 const UP: &[&str] = &["up", "stack.yaml"];
-const UPDATE: &[&str] = &["stack", "update", "stack", "-f", "stack.yaml"];
+
 const EVENTS: &[&str] = &["stack", "events", "stack"];
 
 /// Creates a fixture whose provider reads its fault mode from the returned file.
@@ -40,7 +40,7 @@ fn update_fails_without_effect(fault: &str, message: &str) {
     fixture.anneal().ok(UP);
     fs::write(&mode, fault).unwrap();
     declare(&fixture, 2);
-    fixture.anneal().ok(UPDATE);
+    fixture.anneal().submit(&["stack.yaml"]);
     fixture.wait_for_output(EVENTS, &[message]);
     assert!(fixture.updated().is_empty());
 
@@ -83,16 +83,7 @@ fn adopt_with_rejected_credentials(
         .json(&["plan", "stack.yaml", "--stack", "other", "--adopt"])
         .unwrap();
     let id = plan["plan_id"].as_str().unwrap();
-    anneal.ok(&[
-        "stack",
-        "create",
-        "other",
-        "-f",
-        "stack.yaml",
-        "--adopt",
-        "--plan",
-        id,
-    ]);
+    anneal.submit(&["other", "-f", "stack.yaml", "--adopt", "--plan", id]);
     fixture.wait_for_output(&["stack", "events", "other"], &["ExpiredToken"]);
     (fixture, mode)
 }
@@ -124,7 +115,7 @@ fn object_with_the_same_name_in_another_account_is_not_updated_or_deleted() {
     }
     fs::write(&mode, "account=222").unwrap();
     declare(&fixture, 3);
-    anneal.ok(UPDATE);
+    anneal.submit(&["stack.yaml"]);
     fixture.wait_for_output(EVENTS, &["belongs to account 111"]);
     fs::write(&mode, "account=333").unwrap();
     anneal.ok(&["stack", "delete", "stack"]);
@@ -161,7 +152,7 @@ fn mistyped_hidden_region_does_not_delete_the_object() {
     let resource = "  it: { type: rehearsal_thing, properties: { name: it } }\n";
     fixture.declare_in_region("stack", resource);
     anneal.ok(&[UP, &["-p", "where=west"]].concat());
-    anneal.ok(&[UPDATE, &["-p", "where=nowhere", "--wait"]].concat());
+    anneal.ok(&[UP, &["-p", "where=nowhere", "--no-refresh"]].concat());
     anneal.ok(&["stack", "check", "stack"]);
     fixture.wait_for_output(EVENTS, &["unknown region"]);
     assert_object_survived(&fixture);
