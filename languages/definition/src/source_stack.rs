@@ -33,7 +33,7 @@ pub const STATE_VERSION: &str = "$state_version";
 
 /// Name of the hidden parameter that lists the [`IMPORTED_STATE`] of each stack that a reader has
 /// ever read, separated by spaces.
-pub const FROZEN_STATES: &str = "$frozen_states";
+pub const SOURCE_IMPORTED_STATES: &str = "$frozen_states";
 
 /// Name of the hidden parameter that lists the sensitive strings that a stack has read from state
 /// files. Definitions do not mark these strings, so they are masked in every resource.

@@ -136,7 +136,7 @@ fn conditions(replica: &Replica, header: &v1::SubmitHeader, host: &str) -> Condi
             .then(|| predecessor(replica, header))
             .flatten(),
         base,
-        feature_level: replica.feature_level(),
+        feature_level: replica.read(|state| state.feature_level()),
         policy,
         credentials: (secrets.finalize(), version),
         host: host.to_owned(),

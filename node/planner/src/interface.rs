@@ -116,15 +116,11 @@ pub struct ConfigurationRequest<'a> {
     pub forgoes_tokens: bool,
     /// A Terraform state file whose objects are imported.
     pub terraform_state: Option<&'a [u8]>,
-    /// Whether the cluster supports [`ConfigurationPlan::objects`].
-    pub can_record_objects: bool,
     pub purpose: Purpose<'a>,
     pub cluster_id: &'a str,
     /// The id of this member's host.
     pub host: &'a str,
-    /// Whether every member knows the constructs that release 0.4.0 refuses, such as `convert`.
-    pub allows_recent_language: bool,
-    /// `None` if the cluster has no file store.
+    /// `None` if the configuration is planned without a cluster.
     pub store: Option<&'a DirectoryStore>,
     /// `None` if the stack does not exist.
     pub stack: Option<&'a StoredStack>,
@@ -225,8 +221,6 @@ pub struct StoredStack {
     pub idle_revisions: u64,
     pub is_deleting: bool,
     pub is_converged: bool,
-    /// Whether the cluster supports [`ConfigurationPlan::postponed`].
-    pub can_postpone_deletions: bool,
     /// Whether the current revision has never converged. Unlike `is_converged`, this field ignores
     /// drift repairs.
     pub is_applying: bool,

@@ -48,8 +48,8 @@ pub trait StoredStacks: Send + Sync {
     /// Returns the id of a stack, if the stack exists.
     fn find(&self, namespace: &str, name: &str) -> Option<u64>;
 
-    /// Returns the stored files of a stack, or `None` if the cluster has no file store.
-    fn directory(&self, id: u64) -> Option<DirectoryStore>;
+    /// Returns the stored files of a stack.
+    fn directory(&self, id: u64) -> DirectoryStore;
 
     fn cluster_id(&self) -> &str;
 

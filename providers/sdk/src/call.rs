@@ -160,12 +160,6 @@ pub trait Progress: Send + Sync {
     #[doc(hidden)]
     fn report_lost_create(&self, _finding: LostCreateFinding) {}
 
-    /// Returns whether [`Self::record_state`] stores anything, which needs feature level 5.
-    #[doc(hidden)]
-    fn records_state(&self) -> bool {
-        false
-    }
-
     /// Commits the private data of `object`, and for a create also its id, as what a probe gets if
     /// this call is lost. After an error, the call must go no further.
     #[doc(hidden)]
@@ -327,12 +321,6 @@ impl CallContext {
         if let Some(progress) = &self.progress {
             progress.remark(&anneal_mask::token::mask_text(remark));
         }
-    }
-
-    /// See [`Progress::records_state`].
-    #[doc(hidden)]
-    pub fn records_state(&self) -> bool {
-        self.progress.as_ref().is_some_and(|it| it.records_state())
     }
 
     /// See [`Progress::record_state`].

@@ -45,17 +45,6 @@ pub trait DeployedGroups {
     /// is called only if an entry matches no name.
     fn references(&self, group: &str, members: &[String]) -> MemberReferences;
 
-    /// Returns whether a scaling group may number its resources with gaps, such as 0, 2 and 3.
-    /// Every node of the Anneal cluster must support this feature.
-    fn allows_gaps(&self) -> bool;
-
-    /// Returns whether a group's resources may have non-numeric names. Every node of the Anneal
-    /// cluster must support this feature. Deployment groups need such names, as do scaling groups
-    /// that give each resource a unique name.
-    fn allows_names(&self) -> bool {
-        false
-    }
-
     /// Returns whether newly created resource groups must look as they do in OpenStack Heat. If so,
     /// a scaling group gives each of its resources a unique name, and a deployment group has a
     /// separate resource for each server.

@@ -13,7 +13,7 @@ mod scale;
 mod view;
 
 use crate::definition::ParameterValues;
-use crate::source_stack::{BACKEND, FROZEN_STATES, IMPORTED_STATE, RECORD_PREFIX};
+use crate::source_stack::{BACKEND, IMPORTED_STATE, RECORD_PREFIX, SOURCE_IMPORTED_STATES};
 
 pub use bookkeeping::{
     SENSITIVE_KEY, clear_rejections, is_sensitive, mark_sensitive_properties, reject_on_rollback,
@@ -108,7 +108,7 @@ pub fn is_internal_parameter(name: &str) -> bool {
     [NESTED, BACKEND, crate::provider::COMPUTED_MARKER].contains(&name)
         || [
             IMPORTED_STATE,
-            FROZEN_STATES,
+            SOURCE_IMPORTED_STATES,
             crate::source_stack::STATE_VERSION,
             crate::provider::PLAN_CONDITIONS_KEY,
             crate::provider::RUN_KEY,

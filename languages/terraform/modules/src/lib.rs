@@ -16,7 +16,7 @@ mod module;
 mod newer;
 mod version;
 
-pub use config::{Config, ModuleNode, RecentConstruct, ResolvedProvider};
+pub use config::{Config, ModuleNode, ResolvedProvider};
 pub use decode::{decode_module, is_override, select_files};
 pub use inputs::{InputSource, InputValue, InputValues, resolve_inputs};
 pub use load::{

@@ -11,7 +11,6 @@ use anneal_statemachine::{
         ReplacementPolicy, StepActions,
     },
     id::{InstanceId, StackId},
-    level::Feature,
 };
 use anneal_store::replica::Replica;
 
@@ -121,21 +120,17 @@ pub(super) fn explicit_work(
     }
     if !plan.blocks.by_name.is_empty() {
         let mut blocks = blocks::collect(replica, stack, records, plan, &removed, &created_first);
-        let has_groups = replica.read(StateMachine::feature_level) >= Feature::StepGroups.since();
-        // Without groups, a refused deletion would block the create for good.
-        if has_groups {
-            let change = type_change::Change {
-                replica,
-                stack: StackId(stack.id),
-                records,
-                plan,
-                set: &set,
-                is_declared: &is_declared,
-            };
-            type_change::mark(&change, &mut blocks);
-        }
+        let change = type_change::Change {
+            replica,
+            stack: StackId(stack.id),
+            records,
+            plan,
+            set: &set,
+            is_declared: &is_declared,
+        };
+        type_change::mark(&change, &mut blocks);
         blocks.extend(postconditions(stack, plan, is_declared));
-        steps.order = order_within_limits(blocks, has_groups);
+        steps.order = order_within_limits(blocks);
     }
     ExplicitWork { directives, steps }
 }
@@ -194,8 +189,7 @@ fn restored(
     let planned: HashMap<u64, _> = planned.filter_map(|it| Some((it.instance?, it))).collect();
     let is_used = |stored: &&StoredInstance| match planned.get(&stored.id) {
         Some(planned) => !ends_instance(planned),
-        None if plan.retained.contains(&stored.name) => stack.can_postpone_deletions,
-        None => is_declared(&stored.name),
+        None => plan.retained.contains(&stored.name) || is_declared(&stored.name),
     };
     let is_restorable = |id: &InstanceId| {
         replica.read(|state| {
@@ -215,7 +209,6 @@ pub(super) fn is_interrupted_removal(state: &StateMachine, id: InstanceId) -> bo
     let interrupted = (state.instance(id)).filter(|view| view.row.has_interrupted_deletion());
     let resource = interrupted.and_then(|view| state.resource(view.row.resource));
     resource.is_some_and(|resource| resource.desired.is_none())
-        && state.feature_level() >= Feature::Permits.since()
 }
 
 /// Returns the instances that must not be updated because a partial plan, such as a targeted plan,
@@ -269,35 +262,14 @@ fn ends_instance(planned: &PlannedInstance) -> bool {
     ) || planned.drift == Some(RecordedDrift::Vanished)
 }
 
-/// Returns whether the cluster applies plans as permits, in as many log entries as necessary.
-pub(super) fn has_permits(replica: &Replica) -> bool {
-    replica.read(|state| state.feature_level()) >= Feature::Permits.since()
-}
-
 fn retains(definition: &Definition) -> bool {
     definition.policy.deletion == DeletionPolicy::Retain
 }
 
-/// Rejects `destroy = false` at a feature level at which the engine deletes tainted objects anyway.
-pub(super) fn check_retention_is_supported(
-    replica: &Replica,
-    difference: &Difference,
-) -> Result<(), SubmitError> {
-    let mut resources = difference.set.iter();
-    match resources.find(|resource| resource.definition.as_ref().is_some_and(retains)) {
-        Some(resource) if !has_permits(replica) => Err(SubmitError::Argument(format!(
-            "{}: `destroy = false` requires a higher cluster feature level: run `anneal cluster \
-             upgrade` first",
-            resource.name
-        ))),
-        _ => Ok(()),
-    }
-}
-
 /// Orders the actions of `blocks`. If the steps are too large for the log, creates do not wait for
 /// the deletions of their type, as in OpenTofu.
-fn order_within_limits(mut blocks: Vec<order::Block>, has_groups: bool) -> Vec<PlannedStep> {
-    let steps = order::steps(blocks.clone(), has_groups);
+fn order_within_limits(mut blocks: Vec<order::Block>) -> Vec<PlannedStep> {
+    let steps = order::steps(blocks.clone());
     let (ordered, waits) = order_size(&steps);
     if ordered <= MAX_ORDERED_ACTIONS && waits <= MAX_STEP_DEPENDENCIES {
         return steps;
@@ -307,7 +279,7 @@ fn order_within_limits(mut blocks: Vec<order::Block>, has_groups: bool) -> Vec<P
         block.frees_names = false;
         block.takes_names = false;
     }
-    order::steps(blocks, has_groups)
+    order::steps(blocks)
 }
 
 /// Returns the number of actions in `steps`, and of dependencies between them.
@@ -341,13 +313,9 @@ pub(super) fn check_size(steps: &ConfigurationSteps) -> Result<(), SubmitError> 
     } else {
         return Ok(());
     };
-    Err(too_large(&excess))
-}
-
-pub(super) fn too_large(excess: &str) -> SubmitError {
-    SubmitError::Argument(format!(
+    Err(SubmitError::Argument(format!(
         "{excess}: apply the configuration in parts with -target"
-    ))
+    )))
 }
 
 /// Returns whether `definition` was the last one applied to the instance, perhaps under another name.
@@ -397,7 +365,7 @@ pub(super) fn check_unfinished_deletions_are_targeted(
             && !(it.is_deposed || planned.contains(&it.id) || is_targeted(&it.name))
             && replica.read(|state| {
                 let is_withdrawn = plan.retained.contains(&it.name)
-                    && retained::can_withdraw_replacement(state, stack, it);
+                    && retained::can_withdraw_replacement(state, it);
                 !is_withdrawn && state.is_stateful(InstanceId(it.id))
             })
     });
@@ -455,14 +423,14 @@ mod tests {
     use super::*;
 
     /// Returns the group and the prerequisites of each step that replaces `count` objects of a block.
-    fn replace(count: usize, has_groups: bool) -> Vec<(u32, Vec<u32>)> {
+    fn replace(count: usize) -> Vec<(u32, Vec<u32>)> {
         let block = order::Block {
             applied: (0..count).map(|at| at.to_string().into()).collect(),
             creates: count,
             replaced: (0..count as u64).map(InstanceId).collect(),
             ..order::Block::default()
         };
-        let steps = order_within_limits(vec![block], has_groups).into_iter();
+        let steps = order_within_limits(vec![block]).into_iter();
         steps.map(|step| (step.group, step.after)).collect()
     }
 
@@ -480,16 +448,15 @@ mod tests {
                 removals_read: [0].into(),
                 ..order::Block::default()
             };
-            let steps = order_within_limits(vec![removing, read], true).into_iter();
+            let steps = order_within_limits(vec![removing, read]).into_iter();
             assert_eq!(Vec::from_iter(steps.map(|step| step.after)), expected);
         }
     }
 
     #[test]
     fn creates_follow_the_deletions_of_their_type_unless_the_plan_is_too_large() {
-        assert_eq!(replace(2, true), [(1, vec![]), (1, vec![])]);
-        assert_eq!(replace(2, false), [(0, vec![]), (0, vec![0])]);
-        assert_eq!(replace(1, true), []);
-        assert_eq!(replace(MAX_ORDERED_ACTIONS, true), []);
+        assert_eq!(replace(2), [(1, vec![]), (1, vec![])]);
+        assert_eq!(replace(1), []);
+        assert_eq!(replace(MAX_ORDERED_ACTIONS), []);
     }
 }

@@ -4,7 +4,7 @@ use std::io::{self, Read, Write};
 use std::sync::Arc;
 
 use anneal_planner::{DirectoryStore, FileStorage, StoredHome};
-use anneal_statemachine::{id::StackId, level::Feature, row::TakeoverPhase};
+use anneal_statemachine::{id::StackId, row::TakeoverPhase};
 use anneal_store::files::{Bundle, FileId, FileStore};
 use anneal_store::replica::Replica;
 
@@ -41,18 +41,14 @@ impl FileStorage for ClusterFiles {
     }
 }
 
-/// Returns `None` if the cluster's feature level has no file store.
-pub(super) fn directory_store(replica: &Replica, stack: Option<StackId>) -> Option<DirectoryStore> {
+pub(super) fn directory_store(replica: &Replica, stack: Option<StackId>) -> DirectoryStore {
     replica.read(|state| {
-        if state.feature_level() < Feature::StoredDirectories.since() {
-            return None;
-        }
         let takeovers = state.engines().map(|engine| &engine.row.takeover);
         let present = takeovers.filter(|takeover| takeover.phase != TakeoverPhase::Released);
         let mut paths = present.filter_map(|it| Some(&it.directory.as_ref()?.path));
         let first = paths.next();
         let home = stack.and_then(|stack| state.home(stack));
-        Some(DirectoryStore {
+        DirectoryStore {
             files: Arc::new(ClusterFiles(replica.files().clone())),
             cluster_id: replica.addressee().cluster_id.clone(),
             home: home.map(|home| StoredHome {
@@ -64,6 +60,6 @@ pub(super) fn directory_store(replica: &Replica, stack: Option<StackId>) -> Opti
             settled_revision: (stack.and_then(|stack| state.stack(stack)))
                 .map_or(0, |stack| stack.row.settled_revision.0),
             has_equal_paths: paths.all(|path| Some(path) == first),
-        })
+        }
     })
 }

@@ -11,7 +11,7 @@ use anneal_store::replica::Replica;
 
 use super::StoredStack;
 
-/// Returns whether a client that knows no identities, such as 0.2.0, changes a stack that has one.
+/// Returns whether a submission without an identity changes a stack that has one.
 pub(super) fn is_ignored(header: &v1::SubmitHeader, current: &CurrentStack) -> bool {
     (header.configuration.as_ref()).is_some_and(|settings| settings.identity.is_empty())
         && LinkTag::Identity.find(&current.options.tags).is_some()

@@ -18,7 +18,6 @@ use serde_json::Value as Json;
 use super::omitted::find_parts;
 use super::{
     Attempt, Incremental, IncrementalPlans, OmittedParts, Purpose, Retry, StoredStack,
-    actions::has_permits,
     prepare::{ConfigurationSources, Job, PreparedConfiguration},
     unkeyed,
 };
@@ -76,8 +75,7 @@ impl ConfigurationSources<'_> {
             // The digest of a module's inputs cannot tell what an unknown output will be.
             && job.received.header.planned_sources.is_empty()
             && job.received.exported.terraform_state.is_none();
-        // A member below feature level 3 cannot read a head that has records.
-        (is_complete && has_permits(self.replica)).then_some(Incremental {
+        is_complete.then_some(Incremental {
             minimum,
             progress: None,
         })

@@ -18,7 +18,6 @@ use anneal_resource::credentials;
 use anneal_statemachine::{
     StateMachine,
     id::StackId,
-    level::Feature,
     row::StackRow,
     view::{StackView, Status},
 };
@@ -27,7 +26,6 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use super::{ConfigurationChange, ConfigurationPlan, run};
-use crate::submission::StackReader as _;
 
 /// Another release may plan the same inputs differently.
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
@@ -95,7 +93,7 @@ pub(super) fn record(
     header: &v1::SubmitHeader,
     change: &mut ConfigurationChange,
 ) {
-    if replica.feature_level() < Feature::ApplyRecords.since() || change.deletes_stack {
+    if change.deletes_stack {
         return;
     }
     let earlier = replica.read(|state| stored_record(state.stack(change.base?.0)?.row));

@@ -6,7 +6,7 @@
 //! `retained` and `running` deal with the unfinished work of earlier applies. `edits` prepares the
 //! plans that change only the state. `records` adds the objects of a state file. `overwrite` lets
 //! them replace stored objects, and `ownership` looks for their other owners. `permits`
-//! builds what the log stores, and `legacy` does so at feature level 2.
+//! builds what the log stores.
 //!
 //! `host` chooses where to plan: a stack with a working directory is planned on its home.
 //! `directory` gives access to that directory's stored files. `incremental` and `omitted` let plans of large stacks skip unchanged blocks.
@@ -26,7 +26,6 @@ mod incremental;
 mod issued;
 pub mod last_apply;
 mod late_settings;
-mod legacy;
 mod lost_creates;
 mod omitted;
 mod order;

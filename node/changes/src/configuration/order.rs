@@ -140,9 +140,8 @@ struct Downstream {
 }
 
 /// Converts the blocks' actions to steps, each with a list of the steps that must finish first.
-/// Steps that take part in no ordering constraint are omitted. Unless the cluster `has_groups`, a
-/// create needs the deletions of its type to succeed.
-pub(super) fn steps(blocks: Vec<Block>, has_groups: bool) -> Vec<PlannedStep> {
+/// Steps that take part in no ordering constraint are omitted.
+pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
     let blocks = dependents_first(blocks);
     let mut creates = BTreeMap::new();
     for block in &blocks {
@@ -208,9 +207,6 @@ pub(super) fn steps(blocks: Vec<Block>, has_groups: bool) -> Vec<PlannedStep> {
             .entry(read)
             .and_modify(|step| step.after.extend([deletion]));
     }
-    if !has_groups {
-        dissolve_groups(&mut steps);
-    }
     number(steps)
 }
 
@@ -230,21 +226,6 @@ fn groups(blocks: &[Block], collides: &[bool]) -> BTreeMap<Text, u32> {
         }
     }
     groups
-}
-
-/// Makes the creates of each group wait for its deletions to finish.
-fn dissolve_groups(steps: &mut Steps) {
-    let mut deletions = BTreeMap::<u32, Vec<StepKey>>::new();
-    // The keys sort all `DeleteFirst` steps ahead of the steps that wait for them.
-    for (key, step) in steps.iter_mut().filter(|(_, step)| step.group != 0) {
-        let of_group = deletions
-            .entry(std::mem::take(&mut step.group))
-            .or_default();
-        match key.0 {
-            Phase::DeleteFirst => of_group.push(*key),
-            _ => step.after.extend(of_group.iter()),
-        }
-    }
 }
 
 /// Keeps old objects until the users of their successors are applied, because such a user may copy

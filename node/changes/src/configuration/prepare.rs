@@ -14,7 +14,6 @@ use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Consent, Difference, DriftPolicy, OnFailure, StackOptions},
     id::{Revision, StackId},
-    level::Feature,
     outcome::Rejection,
     view::Status,
 };
@@ -26,13 +25,13 @@ use super::{
     Attempt, ConfigurationPlan, ConfigurationPlanner, ConfigurationRequest, Incremental,
     IncrementalPlans, InstanceAction, OmittedParts, Purpose, StoredStack,
     actions::{
-        ExplicitWork, check_deletions_are_planned, check_retention_is_supported, check_size,
+        ExplicitWork, check_deletions_are_planned, check_size,
         check_unfinished_deletions_are_targeted, explicit_work,
     },
     declare::{Declarer, plugin_registry},
     edits, identity, issued,
     last_apply::{self, PlanBasis},
-    legacy, lost_creates, overwrite,
+    lost_creates, overwrite,
     ownership::OwnershipCheck,
     planning_host,
     records::Records,
@@ -43,7 +42,6 @@ use super::{
     state_version, stored,
 };
 use super::{
-    actions::has_permits,
     permits::to_permits,
     publication::{self, Destination, ReplicaPublication},
 };
@@ -140,28 +138,7 @@ impl ConfigurationSources<'_> {
         purpose: Purpose<'a>,
     ) -> Result<Job<'a>, SubmitError> {
         let (replica, header) = (self.replica, &received.header);
-        if replica.feature_level() < Feature::Configurations.since() {
-            let message = "Terraform configurations require a higher cluster feature level: run \
-                           `anneal cluster upgrade` first";
-            return Err(SubmitError::Argument(message.to_owned()));
-        }
         let settings = header.configuration.as_ref();
-        if let Some(option) = settings.and_then(v1::Configuration::level_3_option)
-            && !has_permits(replica)
-        {
-            return Err(SubmitError::Argument(format!(
-                "{option} requires a higher cluster feature level: run `anneal cluster upgrade` \
-                 first"
-            )));
-        }
-        let is_clean = settings.is_some_and(|settings| settings.clean_workdir);
-        if (is_clean || received.credentials.is_some())
-            && replica.feature_level() < Feature::JobRuns.since()
-        {
-            let message = "--pass-env, --pass-file and --clean-workdir require a higher cluster \
-                           feature level: run `anneal cluster upgrade` first";
-            return Err(SubmitError::Argument(message.to_owned()));
-        }
         let base = resolve_base(header, replica.stack(&header.namespace, &header.name))?;
         Ok(Job {
             received,
@@ -185,7 +162,7 @@ impl ConfigurationSources<'_> {
         let (replica, received, header) = (self.replica, job.received, &job.received.header);
         let store = directory_store(replica, job.base.as_ref().map(|base| base.id));
         // Any host can plan a stack that has a home.
-        let has_home = store.as_ref().is_some_and(|store| store.home.is_some());
+        let has_home = store.home.is_some();
         let pinned =
             (stack.filter(|_| !has_home)).and_then(|it| self.planner.pinned_host(&it.head));
         if planning_host(replica, pinned.as_deref(), self.monitor.host()).is_some() {
@@ -224,12 +201,10 @@ impl ConfigurationSources<'_> {
                 && (replica.read(|state| RuleSet::stored(state, &header.namespace)))
                     .is_ok_and(|(rules, _)| rules.covers(&header.name)),
             terraform_state: received.exported.terraform_state.as_deref(),
-            can_record_objects: replica.feature_level() >= Feature::RecordedObjects.since(),
             purpose: job.purpose,
             cluster_id: &replica.addressee().cluster_id,
             host: self.monitor.host(),
-            allows_recent_language: replica.feature_level() >= Feature::RecentLanguage.since(),
-            store: store.as_ref(),
+            store: Some(&store),
             stack,
             publication: (job.base.as_ref())
                 .map(|base| Arc::new(ReplicaPublication::new(replica, base.id)) as _),
@@ -328,10 +303,7 @@ impl ConfigurationSources<'_> {
         {
             (compiled.parameters).insert(BACKEND.to_owned(), backend.clone());
         }
-        // A member of an earlier release would drop the lineage with its next apply.
-        if let Some(compiled) = &mut plan.compiled
-            && replica.feature_level() >= Feature::RecordedObjects.since()
-        {
+        if let Some(compiled) = &mut plan.compiled {
             let stored = stack.map(|stack| &stack.parameters);
             state_version::carry_over(stored, &mut compiled.parameters);
         }
@@ -361,7 +333,7 @@ impl ConfigurationSources<'_> {
         plan.verified_ms = plan
             .verified_ms
             .filter(|_| !options.lacks_check_credentials);
-        let source = SourceChange::of(replica, header, &plan);
+        let source = SourceChange::of(header, &plan);
         let warning = (base.as_ref()).and_then(|it| source.warning(replica, job.received, it));
         plan.summary.warnings.extend(warning);
         // `--all` reaches stacks that its user has not named, and that somebody else may have paused.
@@ -391,8 +363,7 @@ impl ConfigurationSources<'_> {
         if let Some(stack) = stack.filter(|_| is_partial) {
             check_unfinished_deletions_are_targeted(replica, stack, &plan, &difference)?;
         }
-        let (recorded, level) = (plan.recorded.take(), replica.feature_level());
-        difference.record = crate::submission::note::revision_record(header, recorded, level)?;
+        difference.record = crate::submission::note::revision_record(header, plan.recorded.take())?;
         stage::check(&difference)?;
         identity::check_unique(replica, header, base.as_ref())?;
         Ok(PreparedConfiguration {
@@ -496,7 +467,6 @@ impl ConfigurationSources<'_> {
         if is_protected {
             records.check_none_is_destroyed(plan)?;
         }
-        check_retention_is_supported(replica, &difference)?;
         if let Some((current, stack)) = base {
             running::check(replica, stack, plan, &difference)?;
             if let Some(edit) = &plan.edit {
@@ -513,19 +483,14 @@ impl ConfigurationSources<'_> {
         let work = stack.map_or_else(ExplicitWork::default, |stack| {
             explicit_work(replica, stack, &records, plan, &difference)
         });
-        difference.consent = if has_permits(replica) {
-            check_size(&work.steps)?;
-            let stored = stack.map_or(&[][..], |stack| &stack.instances);
-            let mut permits = to_permits(plan, stored, work);
-            records.resolve(&mut permits);
-            for read in &plan.refreshed {
-                permits.items.push(refresh::item(replica, read)?);
-            }
-            Consent::Permits(Box::new(permits))
-        } else {
-            let actions = legacy::planned_actions(plan, stack, &difference, work)?;
-            Consent::Actions(Box::new(actions))
-        };
+        check_size(&work.steps)?;
+        let stored = stack.map_or(&[][..], |stack| &stack.instances);
+        let mut permits = to_permits(plan, stored, work);
+        records.resolve(&mut permits);
+        for read in &plan.refreshed {
+            permits.items.push(refresh::item(replica, read)?);
+        }
+        difference.consent = Consent::Permits(Box::new(permits));
         Ok(difference)
     }
 }

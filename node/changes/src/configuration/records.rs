@@ -206,7 +206,7 @@ impl Record<'_> {
         let recorded = RecordedObject {
             definition: self.definition,
             id: id.into(),
-            values: refresh::reported_values(&object.state, id, &object.secrets, true),
+            values: refresh::reported_values(&object.state, id, &object.secrets),
             private: object.state.private.clone(),
             status,
             deletion_step,

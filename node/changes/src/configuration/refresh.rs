@@ -6,10 +6,8 @@ use anneal_resource::{
     computed::AppliedLocation, quoted, secrets::mark_copied_id, values::reported_value,
 };
 use anneal_statemachine::{
-    StateMachine,
     command::{PlanItem, Refresh, Value},
     id::InstanceId,
-    level::Feature,
     row::ActionSet,
 };
 use anneal_store::replica::Replica;
@@ -48,17 +46,15 @@ fn values(replica: &Replica, refreshed: &RefreshedInstance, object: &ObjectState
         replica.read(|state| Some(state.instance(id)?.row.physical_id.as_ref()?.to_string()))
     };
     let reference = object.reference_id.clone().or_else(physical_id);
-    let can_list = replica.read(StateMachine::feature_level) >= Feature::QuotedSecrets.since();
     let reference = reference.unwrap_or_default();
-    reported_values(object, &reference, &refreshed.secrets, can_list)
+    reported_values(object, &reference, &refreshed.secrets)
 }
 
-/// Like [`values`], given the reference id. See [`quoted::record`] for the last two arguments.
+/// Like [`values`], given the reference id. See [`quoted::record`] for `secrets`.
 pub(super) fn reported_values(
     object: &ObjectState,
     reference: &str,
     secrets: &[String],
-    can_list: bool,
 ) -> Vec<Value> {
     let reference = serde_json::Value::from(reference);
     let attributes = object.attributes.iter().map(|(name, value)| {
@@ -67,6 +63,6 @@ pub(super) fn reported_values(
     let reference = reported_value(None, &reference, false);
     let mut values = Vec::from_iter(std::iter::once(reference).chain(attributes));
     mark_copied_id(&mut values);
-    quoted::record(&mut values, &secrets.iter().collect(), can_list);
+    quoted::record(&mut values, &secrets.iter().collect());
     values
 }

@@ -18,7 +18,7 @@ use anneal_statemachine::{
 };
 use anneal_store::replica::Replica;
 
-use super::{StoredInstance, StoredStack, actions::has_permits};
+use super::{StoredInstance, StoredStack};
 
 /// Adds the definitions of the `retained` resources that have pending work, or that depend on a
 /// removed resource, to `difference`.
@@ -70,22 +70,7 @@ pub(super) fn withdraw_pending_work(
             let moved = BTreeSet::from_iter(required.filter_map(|old| renamed.get(old).cloned()));
             definition.depends_on.retain(survives);
             definition.depends_on.extend(moved);
-            let is_broken = || {
-                !definition
-                    .references
-                    .iter()
-                    .all(|it| survives(&it.resource))
-            };
-            if pending.is_some() && is_broken() && !has_permits(replica) {
-                return Err(SubmitError::Argument(format!(
-                    "the plan omits {}, which an earlier apply has not finished: plan without \
-                     -target, or run `anneal cluster upgrade` first",
-                    set.name
-                )));
-            }
-            if pending.is_some() || has_permits(replica) {
-                retain_references(definition, survives);
-            }
+            retain_references(definition, survives);
         }
         difference.set.push(set);
     }
@@ -126,21 +111,15 @@ pub(super) fn retain_references(definition: &mut Definition, survives: impl Fn(&
 }
 
 /// Returns whether the instance awaits a replacement that stops if a plan leaves the resource out.
-pub(super) fn can_withdraw_replacement(
-    state: &StateMachine,
-    stack: &StoredStack,
-    stored: &StoredInstance,
-) -> bool {
+pub(super) fn can_withdraw_replacement(state: &StateMachine, stored: &StoredInstance) -> bool {
     let Some(row) = state.instance(InstanceId(stored.id)).map(|it| it.row) else {
         return false;
     };
-    let has_permits = stack.can_postpone_deletions;
-    if has_permits && row.is_restorable_by_plan() && row.assignment.is_none() {
+    if row.is_restorable_by_plan() && row.assignment.is_none() {
         return !stored.is_tainted;
     }
     if row.role == Role::Current {
-        let is_idle = !row.delete_begun && row.assignment.is_none();
-        return is_idle && (has_permits || row.has_planned_replacement());
+        return !row.delete_begun && row.assignment.is_none();
     }
     let desired = state.resource(row.resource).and_then(|it| it.desired);
     row.is_restorable() && desired.is_some_and(|it| it.definition != Some(row.definition))

@@ -101,13 +101,10 @@ impl ConfigurationSources<'_> {
             changes_credentials: false,
             forgoes_tokens: false,
             terraform_state: received.exported.terraform_state.as_deref(),
-            can_record_objects: false,
             purpose,
             cluster_id: &replica.addressee().cluster_id,
             host,
-            // The preview has passed that check, and the level never falls.
-            allows_recent_language: true,
-            store: store.as_ref(),
+            store: Some(&store),
             stack: stack.as_ref(),
             publication: None,
             deleted_stack: base

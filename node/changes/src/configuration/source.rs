@@ -11,7 +11,7 @@ use anneal_definition::source_stack::BACKEND;
 use anneal_policy::Policy;
 use anneal_proto::link::{self, LinkTag};
 use anneal_proto::v1::{self, text_part::Kind};
-use anneal_statemachine::{command::StackOptions, level::Feature};
+use anneal_statemachine::command::StackOptions;
 use anneal_store::files::{Bundle, FileId, FileStore};
 use anneal_store::replica::Replica;
 use bytes::Bytes;
@@ -36,17 +36,13 @@ pub(crate) enum SourceChange {
 }
 
 impl SourceChange {
-    pub(super) fn of(
-        replica: &Replica,
-        header: &v1::SubmitHeader,
-        plan: &ConfigurationPlan,
-    ) -> Self {
+    pub(super) fn of(header: &v1::SubmitHeader, plan: &ConfigurationPlan) -> Self {
         let Some(settings) = &header.configuration else {
             return Self::Keep;
         };
         let is_ordinary =
             !(settings.destroy || settings.refresh_only) && settings.state_edits.is_empty();
-        if !is_ordinary || replica.feature_level() < Feature::LinkedStacks.since() {
+        if !is_ordinary {
             return Self::Keep;
         }
         match plan.source.clone() {

@@ -102,7 +102,7 @@ impl StoredStacks for ReplicaStacks {
         self.replica.stack(namespace, name).map(|stack| stack.id.0)
     }
 
-    fn directory(&self, id: u64) -> Option<DirectoryStore> {
+    fn directory(&self, id: u64) -> DirectoryStore {
         directory_store(&self.replica, Some(StackId(id)))
     }
 

@@ -23,7 +23,7 @@ use anneal_store::{
     replica::{Replica, Rows},
 };
 
-use super::actions::{has_permits, is_interrupted_removal};
+use super::actions::is_interrupted_removal;
 use super::{OmittedParts, RecordedDrift, StoredInstance, StoredStack};
 
 /// A partly filled `StoredInstance`, taken from the in-memory state. The digests identify the
@@ -55,7 +55,6 @@ pub(super) fn read(
         idle_revisions: current.idle_revisions,
         is_deleting: current.deleting,
         is_converged: replica.is_converged(current.id),
-        can_postpone_deletions: has_permits(replica),
         is_applying: current.settled_revision < current.revision && !current.deleting,
         omitted: omitted.cloned(),
         modules: head.modules,

@@ -14,7 +14,6 @@ use anneal_statemachine::{
     StateMachine,
     command::Definition,
     id::{InstanceId, StackId, Text},
-    level::Feature,
     view::Phase,
 };
 use anneal_store::replica::Replica;
@@ -54,8 +53,6 @@ pub(super) fn mark(change: &Change<'_>, blocks: &mut [Block]) {
             delayed_by(&|at| is_new(&blocks[at]) && provider(at) == provider(new))
         });
     }
-    let level = change.replica.read(StateMachine::feature_level);
-    let survives_refusal = level >= Feature::RefusedDeletionsWait.since();
     let indirectly_used = indirectly_used(blocks);
     let mut freeing_providers = BTreeSet::new();
     for (at, block) in blocks.iter_mut().enumerate() {
@@ -65,8 +62,7 @@ pub(super) fn mark(change: &Change<'_>, blocks: &mut [Block]) {
         } else if block.is_in_use || indirectly_used.contains(&at) {
             // Many APIs refuse to delete an object that is in use. The state machine then restores
             // the usual order, unless this deletion has forced those of its dependents.
-            survives_refusal
-                && !indirectly_used.contains(&at)
+            !indirectly_used.contains(&at)
                 && by_own_provider.is_some_and(|delayed| delayed.contains(&at))
         } else {
             by_own_provider.is_some() || by_new.contains(&at)

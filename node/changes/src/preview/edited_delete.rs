@@ -10,7 +10,6 @@ use anneal_proto::v1;
 use anneal_statemachine::{
     command::Definition,
     id::{InstanceId, Text},
-    level::Feature,
     row::{ActionSet, InstanceRow},
 };
 use anneal_store::replica::Replica;
@@ -87,31 +86,9 @@ impl Planner<'_> {
         }
         self.planned = planned;
         if !carried.is_empty() {
-            self.carry_edits(carried, &unproven, effects)?;
+            carry_edits(carried, &unproven, effects);
         }
         Ok(noted)
-    }
-
-    fn carry_edits(
-        &self,
-        mut carried: HashMap<Text, Bytes>,
-        unproven: &[Text],
-        effects: &mut PlanEffects,
-    ) -> Result<(), SubmitError> {
-        if self.replica().feature_level() < Feature::UnprovenLeftovers.since() {
-            let message = "an edited `delete` command requires a higher cluster feature level: apply \
-                           the template first, or run `anneal cluster upgrade`";
-            return Err(SubmitError::Argument(message.to_owned()));
-        }
-        effects.edits_deletes = true;
-        for item in &mut effects.items {
-            item.result = carried.remove(&item.name);
-            // The deletion of the stack decides about such a leftover, and looks only at held ones.
-            if unproven.binary_search(&item.name).is_ok() {
-                item.actions = ActionSet::NONE;
-            }
-        }
-        Ok(())
     }
 
     /// Returns the instances that `change` deletes, and the body that an earlier deletion of the stack
@@ -178,5 +155,17 @@ impl Planner<'_> {
             follows_edit = follows_edit.max(follows.map(|follows| follows && is_resolved));
         }
         Ok(follows_edit)
+    }
+}
+
+/// Adds the edited `delete` commands in `carried` to the plan's items. `unproven` must be sorted.
+fn carry_edits(mut carried: HashMap<Text, Bytes>, unproven: &[Text], effects: &mut PlanEffects) {
+    effects.edits_deletes = true;
+    for item in &mut effects.items {
+        item.result = carried.remove(&item.name);
+        // The deletion of the stack decides about such a leftover, and looks only at held ones.
+        if unproven.binary_search(&item.name).is_ok() {
+            item.actions = ActionSet::NONE;
+        }
     }
 }

@@ -23,8 +23,8 @@ use super::{
 pub(crate) struct PlanEffects {
     /// The plan as its revision keeps it.
     pub(crate) recorded: Option<anneal_proto::v1::RecordedPlan>,
-    /// The permits and directives of the plan. Below feature level 3, the lists of instances in the
-    /// other fields are committed instead.
+    /// The permits and directives of the plan. The lists of instances in the other fields only go
+    /// into the plan id.
     pub(crate) items: Vec<PlanItem>,
     /// Whether the items of a stack's deletion carry edited `delete` commands.
     pub(crate) edits_deletes: bool,
@@ -36,11 +36,6 @@ pub(crate) struct PlanEffects {
     /// instances, and repairing drift. Resources removed from the template are not listed, because
     /// the removal already authorizes their deletion.
     pub(crate) approval: Approval,
-    /// Instances that still await a deletion that an earlier plan approved. The new plan must renew
-    /// that approval.
-    ///
-    /// This list shrinks as the deletions finish, so it is left out of the plan id.
-    pub(crate) renewed: Vec<InstanceId>,
     /// The stateful instances of the resources that this change removes.
     pub(crate) removed: Vec<InstanceId>,
     /// The stateful resources that this change removes, and that have no object yet.
@@ -138,9 +133,9 @@ impl Planner<'_> {
             if is_removed_now {
                 effects.removed.push(instance.id)
             } else if instance.is_held || (is_current && !change.was_removed_earlier) {
+                // A deletion that an earlier plan approved may finish at any time, so it stays out
+                // of the plan id.
                 effects.approval.destroy.push(instance.id)
-            } else {
-                effects.renewed.push(instance.id)
             }
         }
     }

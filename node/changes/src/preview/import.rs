@@ -1,4 +1,4 @@
-//! Previews `anneal stack import`: reads the object by id from this member and compares it with the
+//! Serves `PreviewImport`: reads the object by id from this member and compares it with the
 //! resource's definition. Has no side effects.
 
 use std::time::Duration;

@@ -57,7 +57,6 @@ use anneal_statemachine::{
     StateMachine,
     command::Difference,
     id::{StackId, Text},
-    level::Feature,
     view::Status,
 };
 use anneal_store::replica::Replica;
@@ -70,9 +69,7 @@ pub(crate) use self::{
     effects::PlanEffects,
     leftover::{LeftoverResults, LeftoverSearch},
     object_by_id::{ObjectById, ReadResult},
-    protection::{
-        affects_protected_stack, check_automatic_rollback, check_protected, check_removals,
-    },
+    protection::{affects_protected_stack, check_protected, check_removals},
 };
 use self::{
     full::PreviewDetails,
@@ -334,12 +331,6 @@ impl PlanSources<'_> {
         outputs: &[stored::Output],
     ) -> Result<(Record, StackPlan), SubmitError> {
         let header = &received.header;
-        let level = self.replica.read(StateMachine::feature_level);
-        if !header.replace.is_empty() && level < Feature::ConsentRequired.since() {
-            let message = "replacing a resource on request requires a higher cluster feature \
-                           level: run `anneal cluster upgrade` first";
-            return Err(SubmitError::Argument(message.to_owned()));
-        }
         let mut record = Record::new(plan_base(self.replica, header, &prepared));
         let stack = prepared.base.as_ref().map(|base| base.id);
         let status = self.replica.read(|state| Some(state.stack(stack?)?.status));

@@ -7,7 +7,6 @@ use anneal_statemachine::{
     StateMachine,
     command::{DeletionPolicy, Difference},
     id::{InstanceId, Text},
-    level::Feature,
     outcome::Rejection,
 };
 use anneal_store::replica::Replica;
@@ -46,7 +45,7 @@ pub(crate) fn check_removals(
     if !current.options.protect {
         return Ok(());
     }
-    let names = deleted_resources(replica, current, difference, StateMachine::is_stateful);
+    let names = deleted_resources(replica, current, difference);
     if names.is_empty() {
         Ok(())
     } else {
@@ -54,43 +53,12 @@ pub(crate) fn check_removals(
     }
 }
 
-/// Rejects an automatic rollback that would delete a protected object or, if the rollback
-/// `undoes_earlier_changes`, any stateful object. From feature level 3, the rollback may proceed,
-/// because the state machine holds such a deletion.
-pub(crate) fn check_automatic_rollback(
-    replica: &Replica,
-    current: &CurrentStack,
-    difference: &Difference,
-    undoes_earlier_changes: bool,
-) -> Result<(), Rejection> {
-    if replica.read(StateMachine::feature_level) >= Feature::Permits.since() {
-        return Ok(());
-    }
-    let names = deleted_resources(replica, current, difference, |state, id| {
-        let policy =
-            (state.instance(id)).and_then(|instance| state.resource(instance.row.resource)?.policy);
-        // A run of a Python flow consists of several changes, which are undone together.
-        let is_step = (state.instance(id))
-            .and_then(|instance| state.definition(instance.row.definition))
-            .is_some_and(|(type_name, _)| {
-                (state.declared_types()).contains_key(state.offer_for(current.id, type_name))
-            });
-        let is_guarded = current.options.protect || (undoes_earlier_changes && !is_step);
-        policy.is_some_and(|policy| policy.protect) || (is_guarded && state.is_stateful(id))
-    });
-    names.first().map_or(Ok(()), |name| {
-        let name = name.as_str().into();
-        Err(Rejection::ResourceProtected { name })
-    })
-}
-
-/// Returns the sorted names of the resources whose removal by `difference` deletes an object that
-/// `is_guarded` selects. Ignores the leftovers of failed creates.
+/// Returns the sorted names of the resources whose removal by `difference` deletes a stateful
+/// object. Ignores the leftovers of failed creates.
 fn deleted_resources(
     replica: &Replica,
     current: &CurrentStack,
     difference: &Difference,
-    is_guarded: impl Fn(&StateMachine, InstanceId) -> bool,
 ) -> Vec<String> {
     let renamed: HashSet<Text> = super::renames(difference).into_values().collect();
     let excluded = difference.set.iter().filter(|it| it.definition.is_none());
@@ -106,7 +74,7 @@ fn deleted_resources(
             .chain(state.deposed(resource.id));
         let has_data = instances.any(|it| {
             let is_failed_create = it.row.tainted || it.row.consent.failed_create;
-            it.row.may_exist() && !is_failed_create && is_guarded(state, it.id)
+            it.row.may_exist() && !is_failed_create && state.is_stateful(it.id)
         });
         Some(has_data && !is_retained)
     };

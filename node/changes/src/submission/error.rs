@@ -42,7 +42,6 @@ pub fn from_propose_error(error: ProposeError) -> SubmitError {
         ProposeError::TooLarge { .. } => {
             return TooLarge::new("bytes in a single stack change", COMMAND_BYTES).into();
         }
-        ProposeError::LevelTooLow { .. } => return SubmitError::Argument(message),
         ProposeError::NotLeader(hint) => ("not_leader", hint),
         ProposeError::Unavailable(_) | ProposeError::Undecided => ("no_quorum", None),
         ProposeError::Unknown => ("leadership_lost", None),

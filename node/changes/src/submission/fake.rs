@@ -221,10 +221,6 @@ impl StackReader for FakeStore {
         None
     }
 
-    fn feature_level(&self) -> u32 {
-        anneal_statemachine::level::NEWEST
-    }
-
     fn is_id_in_use(&self, _type_name: &str, _physical_id: &str) -> bool {
         false
     }

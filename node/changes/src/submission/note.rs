@@ -1,7 +1,7 @@
 //! Builds the record that a revision keeps: the submission's note and its plan.
 
 use anneal_proto::v1;
-use anneal_statemachine::{command::Blob, level::Feature};
+use anneal_statemachine::command::Blob;
 use prost::Message as _;
 
 use crate::submission::{SubmitError, blobs::blob};
@@ -32,26 +32,17 @@ pub fn check(note: &v1::ChangeNote) -> Result<(), SubmitError> {
 }
 
 /// Encodes the record of the revision that `header` creates. Returns `None` if there is nothing to
-/// keep, or if the cluster's feature `level` has no records.
+/// keep.
 ///
 /// # Errors
 ///
-/// Fails if the note is too long, or if its message would be lost.
+/// Fails if the note is too long.
 pub fn revision_record(
     header: &v1::SubmitHeader,
     plan: Option<v1::RecordedPlan>,
-    level: u32,
 ) -> Result<Option<Blob>, SubmitError> {
     let note = header.note.clone().filter(|note| note.encoded_len() > 0);
     note.iter().try_for_each(check)?;
-    if level >= Feature::RevisionRecords.since() {
-        let bytes = v1::RevisionRecord { note, plan }.encode_to_vec();
-        return Ok((!bytes.is_empty()).then(|| blob(bytes)));
-    }
-    if note.is_some_and(|note| !note.message.is_empty()) {
-        let message = "--message requires a higher cluster feature level: run `anneal cluster \
-                       upgrade` first";
-        return Err(SubmitError::Argument(message.to_owned()));
-    }
-    Ok(None)
+    let bytes = v1::RevisionRecord { note, plan }.encode_to_vec();
+    Ok((!bytes.is_empty()).then(|| blob(bytes)))
 }

@@ -97,9 +97,6 @@ pub trait StackReader: Send + Sync {
     /// removed the resource.
     fn undeleted_type(&self, stack: StackId, resource: &str) -> Option<Text>;
 
-    /// Returns the cluster's feature level.
-    fn feature_level(&self) -> u32;
-
     /// Returns whether an instance of `type_name` already has `physical_id`. Only for types that
     /// manage no external object, such as `OS::Heat::Value`.
     fn is_id_in_use(&self, type_name: &str, physical_id: &str) -> bool;

@@ -179,10 +179,6 @@ impl StackReader for Replica {
         })
     }
 
-    fn feature_level(&self) -> u32 {
-        self.read(StateMachine::feature_level)
-    }
-
     fn is_id_in_use(&self, type_name: &str, physical_id: &str) -> bool {
         self.read(|state| state.is_held(type_name, physical_id))
     }

@@ -8,7 +8,6 @@ use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Difference, StackOptions},
     id::Text,
-    level::Feature,
 };
 
 use crate::submission::{error::SubmitError, reader::CurrentStack};
@@ -58,13 +57,10 @@ pub fn is_only_change(base: Option<&CurrentStack>, difference: &Difference) -> b
 /// move or another change.
 pub(crate) fn record(
     header: &v1::SubmitHeader,
-    level: u32,
     base: Option<&CurrentStack>,
     difference: &mut Difference,
 ) -> Result<(), SubmitError> {
-    // A member of release 0.2.0 would treat the link as one of the user's tags.
-    let link = header.template_link.as_ref();
-    let Some(given) = link.filter(|_| level >= Feature::Permits.since()) else {
+    let Some(given) = &header.template_link else {
         return Ok(());
     };
     let before = base.map(|current| &current.options);

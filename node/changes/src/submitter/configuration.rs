@@ -9,7 +9,6 @@ use anneal_statemachine::{
     StateMachine,
     command::{Change, CommandKind, Consent, Difference, Directive, PlanItem, ScanResult},
     id::{RequestId, Revision, StackId},
-    level::Feature,
     outcome::Rejection,
 };
 
@@ -64,12 +63,11 @@ impl Submitter {
         known: Vec<bytes::Bytes>,
     ) -> Result<v1::GeneratedFilesReply, SubmitError> {
         let stacks = ReplicaStacks::new(self.replica.clone());
-        let Some((planner, store)) = self.configurations.clone().zip(stacks.directory(stack.0))
-        else {
-            let message = "returning files requires a higher cluster feature level: run `anneal \
-                           cluster upgrade` first";
+        let Some(planner) = self.configurations.clone() else {
+            let message = "this member does not support Terraform configurations";
             return Err(SubmitError::Argument(message.to_owned()));
         };
+        let store = stacks.directory(stack.0);
         let read = tokio::task::spawn_blocking(move || {
             let files = planner.generated_files(&store, &stacks.read(stack.0)?.0, &known);
             files.map_err(SubmitError::storage)
@@ -142,9 +140,7 @@ impl Submitter {
     async fn record_check(&self, stack: StackId, started_ms: u64) {
         let is_news = self.replica.read(|state| {
             let recorded = state.stack(stack).map(|view| view.row.verification);
-            state.feature_level() >= Feature::Verification.since()
-                && recorded
-                    .is_some_and(|last| last.unreadable == 0 && last.verified_ms < started_ms)
+            recorded.is_some_and(|last| last.unreadable == 0 && last.verified_ms < started_ms)
         });
         let scans = vec![ScanResult {
             stack,

@@ -15,7 +15,6 @@ use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 use anneal_statemachine::{
     command::{Change, Command, CommandKind, Stamp},
     id::StackId,
-    level::Feature,
 };
 use anneal_store::codec::{decode_command, encode_command};
 use bytes::{Buf as _, Bytes};
@@ -54,11 +53,7 @@ impl Submitter {
             let pinned = planner.pinned_host(&stored_head(&self.replica, head)?.template);
             preferred = pinned.map(|host| (host, Tie::Host));
         }
-        // Before the file store, a plan could tie a stack to its host for ever.
-        if preferred.is_none()
-            && settings.local_directory.is_empty()
-            && self.replica.feature_level() >= Feature::StoredDirectories.since()
-        {
+        if preferred.is_none() && settings.local_directory.is_empty() {
             let host = spread(&self.replica, &policy, header, unreachable);
             preferred = host.map(|host| (host, Tie::None));
         }

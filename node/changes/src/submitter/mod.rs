@@ -34,9 +34,8 @@ use anneal_proto::v1;
 use anneal_provider_core::activity;
 use anneal_resource::{imports, storage::StorageMeter};
 use anneal_statemachine::{
-    command::{Change, ChangeStack, CommandKind, Difference, Import, StackAction},
+    command::{Change, ChangeStack, CommandKind, Import, StackAction},
     id::{RequestId, Revision, StackId, Text},
-    level::Feature,
     outcome::{Outcome, Rejection},
 };
 use anneal_store::replica::{Committed, Replica};
@@ -89,8 +88,8 @@ pub struct SubmitOutcome {
     pub revision: Revision,
     /// Whether a revision was created or a flag changed.
     pub changed: bool,
-    /// Log index of the change, which a repeated request receives too. Below feature level 5, a
-    /// repeated request receives the replica's applied index.
+    /// Log index of the change, which a repeated request receives too. If the stored
+    /// outcome has no index, a repeated request receives the replica's applied index.
     pub index: u64,
     /// Non-fatal problems found in the submission.
     pub warnings: Vec<v1::Problem>,
@@ -239,8 +238,8 @@ impl Submitter {
             match Box::pin(self.attempt(context, &received)).await {
                 Err(error) if !is_pinned && error.is_conflict() => {}
                 // The stack has appeared or disappeared since `up` chose between a create and an
-                // update, so choose again. Below `Feature::CreateOrUpdate`, the rejection is stored
-                // under the request id, and another attempt would only receive it again.
+                // update, so choose again. If a rejection is already stored under the request id,
+                // another attempt would only receive it again.
                 Err(SubmitError::Rejected(
                     Rejection::AlreadyExists { .. } | Rejection::StackNotFound { .. },
                 )) if !is_pinned && is_up && self.replayed_result(context).is_none() => {}
@@ -306,15 +305,12 @@ impl Submitter {
             }
             (Some(current), _) => ChangeKind::Update(current.id, current.revision),
         };
-        let level = self.replica.read(|state| state.feature_level());
-        if header.restores && level >= Feature::StackOperations.since() {
+        if header.restores {
             prepared.difference.action = Some(StackAction::Restore);
         }
         prepared.difference.consent = unplanned_consent(&self.replica, header, &prepared);
         let plan = effects.as_mut().and_then(|effects| effects.recorded.take());
-        prepared.difference.record = crate::submission::note::revision_record(header, plan, level)?;
-        self.check_level(&prepared.difference)?;
-        self.check_imports(&prepared.difference.imports)?;
+        prepared.difference.record = crate::submission::note::revision_record(header, plan)?;
         if let Some(current) = &prepared.base {
             let registry = &self.compilers.built_in.registry;
             let is_new = |import: &Import| {
@@ -338,39 +334,6 @@ impl Submitter {
         let mut outcome = proposed.await?;
         outcome.warnings.splice(0..0, warnings);
         Ok(outcome)
-    }
-
-    /// Rejects `external_id` if the cluster does not support `Feature::ExternalReferences` yet. An
-    /// engine on an older release would treat the referenced object as managed, and delete it.
-    fn check_level(&self, difference: &Difference) -> Result<(), SubmitError> {
-        let level = self.replica.read(|state| state.feature_level());
-        let mut definitions = difference.set.iter().filter(|set| {
-            let definition = set.definition.as_ref();
-            definition.is_some_and(|definition| definition.traits.is_reference())
-        });
-        match definitions.next() {
-            Some(set) if level < Feature::ExternalReferences.since() => {
-                Err(SubmitError::Argument(format!(
-                    "resources.{}.external_id requires a higher cluster feature level, \
-                     because an older release would delete the referenced object: run \
-                     `anneal cluster upgrade` first",
-                    set.name
-                )))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Rejects imports if the cluster's feature level is below `Feature::Imports`. Such a cluster
-    /// may still have members on an older release, which cannot decode imports.
-    pub fn check_imports(&self, imports: &[Import]) -> Result<(), SubmitError> {
-        let level = self.replica.read(|state| state.feature_level());
-        if imports.is_empty() || level >= Feature::Imports.since() {
-            return Ok(());
-        }
-        let message = "importing objects requires a higher cluster feature level: run `anneal cluster \
-         upgrade` first";
-        Err(SubmitError::Argument(message.to_owned()))
     }
 
     /// Returns the limits that apply to every submission.

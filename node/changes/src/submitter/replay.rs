@@ -61,7 +61,7 @@ impl Submitter {
     }
 
     /// Returns the stored response to an accepted command on a resource or an inbox. Returns `None`
-    /// if the request is new or was rejected, or if its feature level stored no such response.
+    /// if the request is new or was rejected, or if an earlier release stored no such response.
     pub fn stack_command_result(&self, request: RequestId) -> Option<SubmitOutcome> {
         let row = self.accepted_request(request)?;
         let (stack, revision) = row.details.stack?;

@@ -10,9 +10,7 @@ use anneal_store::replica::Replica;
 
 use super::propose::ChangeKind;
 use super::{ChangeContext, MAX_ATTEMPTS, NO_SNAPSHOT, SubmitOutcome, Submitter};
-use crate::preview::{
-    affects_protected_stack, check_automatic_rollback, check_protected, check_removals,
-};
+use crate::preview::{affects_protected_stack, check_protected, check_removals};
 
 /// Where a requested rollback returns to, which also decides what the rollback may destroy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -170,14 +168,9 @@ impl Submitter {
             if to < current.settled_revision || (is_live && !has_failed) {
                 check_protection_stays(replica, &current, &difference, to)?;
             }
-            if has_failed {
-                let first = rollback_target(replica, &current, Some(Revision(1)));
-                let is_first = first.is_ok_and(|first| first == current.revision);
-                let undoes_earlier_changes = to == Revision(0) && !is_first;
-                check_automatic_rollback(replica, &current, &difference, undoes_earlier_changes)?;
-            }
             // A manual rollback must not remove protected data. A rollback to revision 0 needs no
-            // check here, because the state machine checks it like a deletion of the stack.
+            // check here, because the state machine checks it like a deletion of the stack. The state
+            // machine also holds the protected deletions of an automatic rollback.
             if !has_failed && to != Revision(0) {
                 check_removals(replica, &current, &difference)?;
             }

@@ -1,7 +1,6 @@
 //! Proposes the revision that suspends or resumes a stack.
 
 use crate::submission::{SubmitError, suspension_difference};
-use anneal_statemachine::level::Feature;
 
 use super::{ChangeContext, MAX_ATTEMPTS, SubmitOutcome, Submitter, propose::ChangeKind};
 
@@ -26,11 +25,6 @@ impl Submitter {
         context: &ChangeContext,
         suspended: bool,
     ) -> Result<SubmitOutcome, SubmitError> {
-        if self.replica.read(|state| state.feature_level()) < Feature::StackOperations.since() {
-            let message = "suspending stacks requires a higher cluster feature level: run `anneal cluster \
-             upgrade` first";
-            return Err(SubmitError::Argument(message.to_owned()));
-        }
         for _ in 0..MAX_ATTEMPTS {
             let current = self.stack(context)?;
             if current.deleting {

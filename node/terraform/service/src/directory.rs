@@ -31,7 +31,7 @@
 //! revision's upload is moved from `staged/` to `apply/` if necessary. A rejected submission
 //! therefore never changes `apply/`, and a crash after the commit loses nothing.
 //!
-//! From feature level 4, the directory is a cache: see [`cache`]. An [`idle`] stack keeps only the
+//! The directory is a cache of the file store: see [`cache`]. An [`idle`] stack keeps only the
 //! files that the store cannot replace: see [`trim`].
 
 mod cache;
@@ -138,6 +138,10 @@ impl<'a> WorkingDirectory<'a> {
         configuration: &'a v1::Configuration,
         waits: bool,
     ) -> Result<Self, SubmitError> {
+        let Some(store) = request.store else {
+            let reason = "without a cluster, a configuration needs `local_directory`";
+            return Err(SubmitError::Argument(reason.to_owned()));
+        };
         let root = root_module(configuration)?;
         let inventory = configuration.inventory.as_ref();
         if let Some(inventory) = inventory.filter(|inventory| !inventory.parents.is_empty()) {
@@ -165,8 +169,7 @@ impl<'a> WorkingDirectory<'a> {
             storage: &storage,
             bytes,
             is_destroy: configuration.destroy,
-            stored: space::stored_bytes(request.store, request.policy, namespace)
-                .map_err(disk_error)?,
+            stored: space::stored_bytes(store, request.policy, namespace).map_err(disk_error)?,
             other_copy: if request.sandbox.is_plan_user() {
                 storage::PLAN
             } else {
@@ -175,12 +178,8 @@ impl<'a> WorkingDirectory<'a> {
         };
         space::make_room(&host_directory, &directories, request.policy, &demand)?;
         let room = Room::of(request.policy, demand.stored);
-        // The client must be able to send the record back. Without a file store, a review must also
-        // fit into a log entry.
-        let record_room = match request.store {
-            Some(_) => previews::MAX_RECORDED_BYTES.min(request.limits.text_bytes as u64 / 4),
-            None => 0,
-        };
+        // The client must be able to send the record back.
+        let record_room = previews::MAX_RECORDED_BYTES.min(request.limits.text_bytes as u64 / 4);
         let layout = Layout::new(root, inventory, request.stack.map(|stack| &*stack.head));
         let upload = Upload {
             stack: StackKey {
@@ -202,11 +201,11 @@ impl<'a> WorkingDirectory<'a> {
             sandbox: request.sandbox,
             apply_sandbox: request.sandbox.for_applies(),
             executables: configuration.executables.iter().map(|it| &**it).collect(),
-            store: request.store,
+            store,
             waits,
         };
         let mut pin = request.stack.and_then(|it| Pin::stored(&it.head));
-        let has_home = request.store.is_some_and(|store| store.home.is_some());
+        let has_home = store.home.is_some();
         if let Some(pin) = pin.as_mut().filter(|_| has_home) {
             HOME_PLACEMENT.clone_into(&mut pin.host);
         }
@@ -240,7 +239,7 @@ impl<'a> WorkingDirectory<'a> {
                 .to_string(),
             apply_root,
             pin,
-            placement: request.store.map_or(request.host, |_| HOME_PLACEMENT),
+            placement: HOME_PLACEMENT,
             room,
             record_room,
             is_rejected: Cell::default(),

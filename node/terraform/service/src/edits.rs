@@ -86,12 +86,6 @@ impl Edit {
             (Kind::Taint, 1) => Self::Stored(StoredEdit::Taint(managed(address)?, true)),
             (Kind::Untaint, 1) => Self::Stored(StoredEdit::Taint(managed(address)?, false)),
             (Kind::ChangeBackend, 1) => Self::Stored(StoredEdit::ChangeBackend),
-            (Kind::Push | Kind::ReplaceProvider, 1) if !request.can_record_objects => {
-                return Err(Diagnostic::error(
-                    "`state push` and `state replace-provider` require a higher cluster feature \
-                     level: run `anneal cluster upgrade` first",
-                ));
-            }
             (Kind::Push, 1) => Self::push(request, configuration)?,
             (Kind::ReplaceProvider, 1) => {
                 let (from, to) = (

@@ -2,13 +2,12 @@
 
 use std::path::Path;
 
-use anneal_planner::ConfigurationRequest;
 use anneal_proto::v1::{self, variable_source::Kind};
 use anneal_provider_core::Sandbox;
 use anneal_terraform::FileAccess;
 use anneal_tf_functions::Host;
 use anneal_tf_modules::{
-    Config, InputSource, Loaded, ModuleLoader, ModuleLocation, ModuleRequest, select_files,
+    InputSource, Loaded, ModuleLoader, ModuleLocation, ModuleRequest, select_files,
 };
 use anneal_tf_plan_io::sources::Reader;
 use anneal_tf_syntax::{Diagnostic, Diagnostics, Source};
@@ -115,28 +114,6 @@ impl ModuleLoader for Loader<'_> {
             package: module.package.clone(),
         })
     }
-}
-
-/// Rejects a configuration that some member may be unable to load or to apply.
-pub(crate) fn check_language_level(
-    request: &ConfigurationRequest<'_>,
-    config: &Config,
-) -> Result<(), Diagnostic> {
-    if request.allows_recent_language {
-        return Ok(());
-    }
-    let Some(construct) = config.recent_construct() else {
-        return Ok(());
-    };
-    let summary = format!(
-        "{} requires a higher cluster feature level",
-        construct.description
-    );
-    let detail = "Members that run Anneal 0.4.0 do not understand it. Upgrade every member, and \
-                  run `anneal cluster upgrade`.";
-    Err(Diagnostic::error(summary)
-        .with_detail(detail)
-        .at(&construct.span))
 }
 
 #[cfg(test)]

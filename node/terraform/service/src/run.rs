@@ -160,7 +160,6 @@ impl Run<'_> {
         let host = self.host(record.run.time);
         let loaded = load::load(root, &self.files, self.configuration, &host, diagnostics);
         let loaded = loaded.ok_or_else(Diagnostics::new)?;
-        load::check_language_level(self.request, &loaded.config)?;
         diagnostics.extend(self.check_encryption(&loaded.config)?);
         let lock_file = read_lock_file(&self.files, root).ok();
         record.plan.inputs = record::digest_inputs(self.request, &loaded, lock_file.as_deref());
@@ -605,9 +604,6 @@ impl Run<'_> {
             let records = (self.host_directory, self.request.seals);
             lost_creates::add(&mut state, stored, &plugins, records);
         }
-        if let Some(file) = imported.take_if(|_| !self.request.can_record_objects) {
-            state_import::legacy::check_state(&file, self.configuration)?;
-        }
         // Skip providers whose plugin is unavailable. Planning reports that error later, at the
         // block that uses the provider.
         let providers = requirements.keys().chain(earlier.keys());
@@ -663,8 +659,8 @@ impl Run<'_> {
     /// a state file or resuming an unfinished apply.
     fn notes(&self, session: &Session<'_>, plan: &PlannedChanges) -> Vec<String> {
         let mut notes = Vec::new();
-        if self.request.terraform_state.is_some() {
-            let count = state_import::count(plan, session.imported);
+        if let Some(imported) = session.imported {
+            let count = state_import::count(plan, imported);
             let noun = if count == 1 { "object" } else { "objects" };
             notes.push(format!(
                 "this plan imports {count} {noun} from the state file."

@@ -3,8 +3,6 @@
 //! The file is presented as a stored stack, so its plan is an ordinary plan. The apply records the
 //! objects in the same change as that plan's actions; see `run::recording`.
 
-pub(crate) mod legacy;
-
 use std::collections::BTreeSet;
 
 use anneal_planner::{ObjectRecord, StoredInstance, StoredStack};
@@ -44,7 +42,6 @@ pub(crate) fn as_stack(
     providers: &dyn Providers,
 ) -> Result<StoredStack, Diagnostic> {
     let mut stack = StoredStack {
-        can_postpone_deletions: true,
         instances: Vec::new(),
         ..base.clone()
     };
@@ -91,15 +88,15 @@ fn instance(
 }
 
 /// Returns the number of objects that `plan` imports, including those that it then deletes. An object
-/// that the plan forgets is never recorded. `imported` is `None` for a [`legacy`] import.
-pub(crate) fn count(plan: &PlannedChanges, imported: Option<&ImportedState>) -> usize {
+/// that the plan forgets is never recorded.
+pub(crate) fn count(plan: &PlannedChanges, imported: &ImportedState) -> usize {
     let forgotten = plan
         .resources
         .iter()
         .filter(|it| it.action == Action::Forget);
     let forgotten = BTreeSet::from_iter(forgotten.map(|change| &change.address));
     let current = managed_objects(plan).filter(|address| !forgotten.contains(address));
-    let objects = imported.into_iter().flat_map(ImportedState::objects);
+    let objects = imported.objects();
     let deposed = objects.filter(|(_, object, key)| key.is_some() && !object.skip_destroy);
     current.count() + deposed.count()
 }

@@ -2,6 +2,8 @@
 //!
 //! Such an object is not in the stack's state, but the next apply imports it instead of creating one.
 
+mod replacements;
+
 use std::collections::BTreeSet;
 
 use anneal_terraform::PortableState;
@@ -9,6 +11,7 @@ use anneal_tf_plan::{Action, PlannedChanges, ResourceChange, State, StateObject}
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::json;
 
+pub(crate) use self::replacements::check_replacements;
 use crate::stored::{Stored, decode_object, managed_address};
 
 /// Refuses a plan that does not continue every unfinished import. Such a plan cannot see the

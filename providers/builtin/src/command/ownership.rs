@@ -170,8 +170,8 @@ pub(super) fn found_after_failed_create(
         RECORDS.remove(ctx);
         return failure;
     }
-    // A cluster below feature level 4 probes instead of tainting, and so does any cluster that
-    // loses this result. Such a probe must not take the object for a finished one.
+    // A cluster that loses this result probes instead of tainting. Such a probe must not take the
+    // object for a finished one.
     let unproven = CommandSpec {
         ours: Some(false),
         ..spec.clone()

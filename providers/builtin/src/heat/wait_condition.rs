@@ -22,8 +22,9 @@ use anneal_provider_core::schema::{
     AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema,
 };
 
-// FROZEN: never change these prefixes. Failure messages are stored with them, and the state machine
-// matches them to derive the codes `wait_condition_failed` and `wait_condition_timed_out`.
+// These prefixes are part of the stored format. Stored failure messages start with them, and the
+// state machine matches them to derive the codes `wait_condition_failed` and
+// `wait_condition_timed_out`.
 const FAILED_PREFIX: &str = "Signalled as failed: ";
 const TIMED_OUT_PREFIX: &str = "Timed out: ";
 

@@ -217,7 +217,7 @@ async fn existing_object_that_read_missed_is_unproven_and_no_probe_claims_it() {
         );
         let (_, is_unproven) = expect_leftover(host.call(instance, 1), &wanted).await;
         assert!(is_unproven);
-        // Below feature level 4, the cluster probes instead of tainting the object.
+        // If that result is lost, the cluster probes instead of tainting the object.
         let aim = Aim::new(ActionKind::Create, Some(&wanted));
         let failure = failed_probe(&provider, &host.call(instance, 2), COMMAND, aim).await;
         assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");

@@ -8,8 +8,8 @@
 //! object's actual state. The probe stores a `ReplaceGuard` with the object. That marker makes
 //! every update fail until the object is replaced.
 //!
-//! From feature level 5, the object is committed with that marker before its provisioners start, so
-//! a probe on any host knows the object. The result of a successful create replaces the record.
+//! The object is committed with that marker before its provisioners start, so a probe on any host
+//! knows the object. The result of a successful create replaces the record.
 
 mod journal;
 
@@ -241,8 +241,7 @@ impl<'a> Provisioning<'a> {
     /// Records in the `failure` of a stopped delete that these provisioners have succeeded. Returns
     /// whether another engine can now repeat the delete without them.
     pub(crate) fn mark_finished(&self, ctx: &CallContext, failure: &mut Failure) -> bool {
-        // At a lower feature level, an engine of an earlier release would overlook the record.
-        if failure.is_final() || !ctx.records_state() {
+        if failure.is_final() {
             return false;
         }
         let FailureEffect::LeftBehind(object) = &mut failure.verdict else {

@@ -40,7 +40,7 @@ pub struct ExportedConfiguration {
     pub unknown_outputs: Vec<String>,
     /// The data sources of the last apply. A stack does not store their results.
     pub data_sources: Vec<InstanceAddress>,
-    /// `None` from a member of release 0.4.0 or earlier.
+    /// `None` if the export names no version.
     pub version: Option<ExportedVersion>,
 }
 

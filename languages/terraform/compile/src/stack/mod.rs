@@ -84,8 +84,6 @@ pub struct CompileOptions {
     pub stored_attributes: BTreeMap<String, serde_json::Map<String, Json>>,
     /// The stored parameters that configure the providers of the objects that the plan deletes.
     pub deleting_providers: ParameterValues,
-    /// Whether all engines run the provisioners of `removed` blocks. Older engines would skip them.
-    pub can_provision_removed: bool,
 }
 
 /// The new declaration of a stack.

@@ -224,11 +224,6 @@ impl Compiler<'_> {
         let Some((module, removed)) = found else {
             return self.edited_provisioners(change);
         };
-        if !self.options.can_provision_removed {
-            let summary = "a provisioner in a `removed` block needs a higher cluster feature level";
-            let error = Diagnostic::error(summary).with_detail("Run `anneal cluster upgrade`.");
-            return Err(error.at(&removed.span).into());
-        }
         self.destroy_entry(change, &module, &removed.provisioners, None)
     }
 
@@ -252,7 +247,7 @@ impl Compiler<'_> {
         };
         let mut provisioners = block.provisioners.to_vec();
         provisioners.retain(|provisioner| provisioner.when == ProvisionerWhen::Destroy);
-        if provisioners.is_empty() || !self.options.can_provision_removed {
+        if provisioners.is_empty() {
             return Ok(None);
         }
         let connection = block.connection.as_ref();

@@ -2,7 +2,6 @@
 
 mod import_targets;
 mod providers;
-mod recent;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +9,6 @@ use std::sync::Arc;
 use anneal_tf_eval::evaluate_constant;
 use anneal_tf_syntax::Expr;
 pub use providers::ResolvedProvider;
-pub use recent::RecentConstruct;
 
 use crate::address::{ConfigResource, ModulePath};
 use crate::module::{IGNORE_DEPRECATIONS, Module, ModuleCall, Resource};

@@ -45,43 +45,7 @@ fn same_names_are_valid_in_other_places() {
           ignore_nested_deprecations = []
         }"#;
     let child = r#"variable "ignore_nested_deprecations" { type = list(string) }"#;
-    let loaded = load(&[("main.tf", main), ("m/main.tf", child)], &[]);
-    assert!(loaded.config.recent_construct().is_none());
-}
-
-#[test]
-fn constructs_that_release_0_4_refuses_are_found() {
-    let required = |entry| format!("terraform {{\n required_providers {{ a = {entry} }}\n}}");
-    let data = |body| format!("resource \"terraform_data\" \"a\" {{\n {body}\n}}");
-    for (source, description) in [
-        ("output \"o\" {\n value = 1\n type = number\n}", "`type`"),
-        (&data("store {}"), "`store`"),
-        (&data("dynamic \"store\" {}"), "`store`"),
-        ("locals { a = try(convert(1, string), 0) }", "`convert`"),
-        (
-            &data("input = true ? 1 : core::assumenotnull(1)"),
-            "assumenotnull",
-        ),
-        ("module \"m\" { source = \"./import\" }", "`import`"),
-        (
-            "module \"m\" {\n source = \"./empty\"\n ignore_nested_deprecations = true\n}",
-            "`ignore_nested_deprecations`",
-        ),
-        (&required("{ version = lower(\"1.0\") }"), "computed"),
-        (&required("{ source = \"my_team/a\" }"), "underscore"),
-    ] {
-        let import = ("import/main.tf", "import {\n to = a.b\n id = \"c\"\n}");
-        let loaded = load(&[("main.tf", source), import, ("empty/main.tf", "")], &[]);
-        let found = loaded.config.recent_construct().expect(source);
-        assert!(found.description.contains(description), "{found:?}");
-    }
-    let json = r#"{"locals": {"a": "${can(convert(1, string))}"}}"#;
-    assert!(
-        load(&[("main.tf.json", json)], &[])
-            .config
-            .recent_construct()
-            .is_some()
-    );
+    load(&[("main.tf", main), ("m/main.tf", child)], &[]);
 }
 
 const REQUIRING: &str = r#"

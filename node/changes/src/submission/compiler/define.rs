@@ -18,7 +18,6 @@ use anneal_statemachine::{
         ReplacementPolicy, RestrictedActions, SetResource, TypeTraits,
     },
     digest::{Digest, definition_digest, value_digest},
-    level::Feature,
 };
 use bytes::Bytes;
 use serde_json::Value;
@@ -272,70 +271,6 @@ fn into_shared(texts: Vec<String>) -> Vec<std::sync::Arc<str>> {
     texts.into_iter().map(Into::into).collect()
 }
 
-/// Removes the resource settings that a cluster at feature `level` does not store. Otherwise,
-/// resubmitting the same template would look like a change.
-///
-/// # Errors
-///
-/// Returns an error if the template specifies such a setting explicitly.
-pub(super) fn restrict_to_level(
-    level: u32,
-    resources: &mut [SetResource],
-) -> Result<(), SubmitError> {
-    if level >= Feature::ConsentRequired.since() {
-        return Ok(());
-    }
-    for resource in resources {
-        let Some(definition) = &mut resource.definition else {
-            continue;
-        };
-        let policy = &definition.policy;
-        let allows_repair = policy.allow_destructive_repair;
-        let keys = [
-            ("provider", has_computed_provider(definition)),
-            ("stateful", policy.stateful.is_some()),
-            ("allow_destructive_repair", allows_repair.is_some()),
-            ("ignore_changes", !policy.ignore_changes.is_empty()),
-        ];
-        if let Some((key, _)) = keys.into_iter().find(|(_, is_set)| *is_set) {
-            return Err(SubmitError::Argument(format!(
-                "resources.{}.{key} requires a higher cluster feature level, because an older \
-                 release would disregard it: run `anneal cluster upgrade` first",
-                resource.name
-            )));
-        }
-        definition.clear_consent_settings();
-        restrict_deployment(&resource.name, definition)?;
-    }
-    Ok(())
-}
-
-fn has_computed_provider(definition: &Definition) -> bool {
-    let config = || template::provider::ProviderConfig::of(&definition.body);
-    is_hosted(&definition.type_name) && matches!(config(), Ok(Some(it)) if it.computed().is_some())
-}
-
-/// Restricts a software deployment to the actions that a cluster can run without
-/// [`Feature::LifecycleDeployments`].
-fn restrict_deployment(name: &str, definition: &mut Definition) -> Result<(), SubmitError> {
-    let kind = definition.type_name.strip_prefix("OS::Heat::");
-    if !kind.is_some_and(|kind| kind.contains("Deployment")) {
-        return Ok(());
-    }
-    let properties = template::body::properties(&definition.body).unwrap_or_default();
-    let mut actions = properties["actions"].as_array().into_iter().flatten();
-    let is_new = |it: &&Value| matches!(it.as_str(), Some("DELETE" | "SUSPEND" | "RESUME"));
-    if let Some(action) = actions.find(is_new) {
-        return Err(SubmitError::Argument(format!(
-            "resources.{name}.properties.actions: {action} requires a higher cluster feature \
-             level: run `anneal cluster upgrade` first"
-        )));
-    }
-    definition.body = template::body::with_suspended(&definition.body, false).into();
-    definition.digest = definition_digest(&definition.type_name, &definition.body);
-    Ok(())
-}
-
 fn policy(meta: &template::Meta, schema: Option<&TypeSchema>, read_only: bool) -> Policy {
     let is_reference = meta.external_id.is_some();
     let creates_first = schema.is_some_and(|schema| schema.creates_first);
@@ -554,45 +489,5 @@ mod tests {
         };
         assert_eq!(class(&[]), (true, true));
         assert_eq!(class(&[PropertyPath::property("create")]), (false, false));
-    }
-
-    fn resource(policy: Policy) -> [SetResource; 1] {
-        let definition = Definition {
-            digest: definition_digest("T", b""),
-            type_name: "T".into(),
-            body: Bytes::new(),
-            references: Vec::new(),
-            depends_on: Vec::new(),
-            traits: TypeTraits {
-                stateless: policy.read_only,
-                ..TypeTraits::default()
-            },
-            policy,
-        };
-        [SetResource {
-            name: "r".into(),
-            definition: Some(definition),
-            fragment: blobs::encode_fragment(&template::Fragment::default()),
-            parameters_used: Vec::new(),
-        }]
-    }
-
-    #[test]
-    fn lower_feature_level_drops_derived_settings_and_rejects_declared_settings() {
-        let level = Feature::ConsentRequired.since();
-        let mut derived = resource(policy(&template::Meta::default(), None, true));
-        restrict_to_level(level, &mut derived).unwrap();
-        assert_ne!(derived, resource(Policy::default()));
-        restrict_to_level(level - 1, &mut derived).unwrap();
-        assert_eq!(derived, resource(Policy::default()));
-
-        let meta = template::Meta {
-            ignore_changes: ["/size".into()].into(),
-            ..template::Meta::default()
-        };
-        let error = restrict_to_level(level - 1, &mut resource(policy(&meta, None, false)));
-        let error = error.unwrap_err().to_string();
-        assert!(error.contains("resources.r.ignore_changes"), "{error}");
-        assert!(error.contains("anneal cluster upgrade"), "{error}");
     }
 }

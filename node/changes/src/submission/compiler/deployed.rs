@@ -7,7 +7,6 @@ use anneal_definition::nested::{
     ALL_GROUPS, DeployedGroups, HEAT_FORM, MemberHealth, MemberReferences, NESTED, reference_text,
 };
 use anneal_proto::v1;
-use anneal_statemachine::level::Feature;
 
 use super::{
     nested::NestedTemplateView,
@@ -140,14 +139,6 @@ impl DeployedGroups for DeployedStack<'_> {
         references
     }
 
-    fn allows_gaps(&self) -> bool {
-        self.stored.feature_level() >= Feature::ScalingGroupsHaveGaps.since()
-    }
-
-    fn allows_names(&self) -> bool {
-        self.stored.feature_level() >= Feature::NamedGroupMembers.since()
-    }
-
     fn uses_heat_form(&self) -> bool {
         let is_requested = || match (self.header.verb(), self.now) {
             // `Verb::Unspecified` means that the cluster itself is recompiling the stack, so no
@@ -155,7 +146,7 @@ impl DeployedGroups for DeployedStack<'_> {
             (v1::Verb::Unspecified, Some(now)) => self.has_heat_form(now),
             _ => self.header.heat_groups,
         };
-        self.allows_names() && *self.uses_heat_form.get_or_init(is_requested)
+        *self.uses_heat_form.get_or_init(is_requested)
     }
 
     fn is_single_resource(&self, path: &str) -> bool {

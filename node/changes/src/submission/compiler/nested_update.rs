@@ -4,7 +4,6 @@
 use anneal_definition::ParameterValues;
 use anneal_definition::nested::{clear_overrides, store_override};
 use anneal_proto::v1;
-use anneal_statemachine::level::Feature;
 use serde_json::{Map, Value};
 
 use crate::submission::{
@@ -33,11 +32,6 @@ pub(super) fn record(
     let invalid = |reason: &str| {
         SubmitError::Argument(format!("cannot update the nested stack {path:?}: {reason}"))
     };
-    if stored.feature_level() < Feature::NamedGroupMembers.since() {
-        return Err(invalid(
-            "the cluster's feature level is too low; run `anneal cluster upgrade`",
-        ));
-    }
     if !header.keep_absent {
         return Err(invalid("`keep_absent` must be set"));
     }

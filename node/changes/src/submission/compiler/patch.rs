@@ -15,8 +15,8 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use super::{
-    define::{DefinitionBuilder, restrict_to_level},
-    plugin_catalog::{PluginCatalog, check_plugin_support},
+    define::DefinitionBuilder,
+    plugin_catalog::PluginCatalog,
     prepare::{Compiler, SourceTexts, parse_delegated, stored_parameters},
     suspend,
 };
@@ -93,8 +93,6 @@ pub(crate) fn compile(input: &Input<'_>) -> Result<PreparedPatch, SubmitError> {
     let mut set = Vec::new();
     for resource in compiled.resources {
         let mut resource = builder.define(resource)?;
-        let level = input.stored.feature_level();
-        restrict_to_level(level, std::slice::from_mut(&mut resource))?;
         if let (true, Some(definition)) =
             (input.current.options.suspended, &mut resource.definition)
         {
@@ -106,7 +104,6 @@ pub(crate) fn compile(input: &Input<'_>) -> Result<PreparedPatch, SubmitError> {
         }
     }
     builder.finish(input.texts.document.text, &input.compiler.limits)?;
-    check_plugin_support(input.stored.feature_level(), &set)?;
     let head = compiled.head.as_ref().unwrap_or(&view.head);
     let head = blobs::encode_head(head, &view.environment, &compiled.outputs);
     let parameters = compiled.parameters.as_ref().map(blobs::encode_parameters);

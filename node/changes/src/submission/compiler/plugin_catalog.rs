@@ -16,12 +16,10 @@ use anneal_definition::{
 };
 use anneal_provider_core::activity;
 use anneal_provider_core::{Hosts, Provider, Registry, is_hosted};
-use anneal_statemachine::{command::SetResource, level::Feature};
 use serde_json::Value;
 use tokio::runtime::Handle;
 
 use super::{catalog::type_schema, prepare::Compiler, sources::Sources};
-use crate::submission::error::SubmitError;
 
 /// Timeout for selecting a plugin, which may require a download of up to 200 MB.
 const SELECT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -199,24 +197,6 @@ impl Catalog for PluginCatalog<'_> {
 
     fn source_stack(&self, reference: &str) -> Result<Option<Rc<SourceStack>>, String> {
         self.sources.get(reference, self.before)
-    }
-}
-
-/// Rejects plugin types if the cluster's feature level is so low that some members may not support
-/// them.
-pub(super) fn check_plugin_support(
-    level: u32,
-    resources: &[SetResource],
-) -> Result<(), SubmitError> {
-    let definitions = resources.iter().filter_map(|it| it.definition.as_ref());
-    let mut types = definitions.map(|definition| &definition.type_name);
-    let plugin_type = types.find(|type_name| is_hosted(type_name));
-    match plugin_type.filter(|_| level < Feature::ProviderPlugins.since()) {
-        Some(type_name) => Err(SubmitError::Argument(format!(
-            "type {type_name} requires a higher cluster feature level: run `anneal cluster \
-             upgrade` first"
-        ))),
-        None => Ok(()),
     }
 }
 

@@ -15,7 +15,6 @@ use anneal_proto::v1;
 use anneal_provider_core::Registry;
 use anneal_statemachine::{
     command::{Difference, StackAction, StackOptions},
-    level::Feature,
     outcome::Rejection,
 };
 use serde_json::Value;
@@ -26,14 +25,14 @@ use super::{
     adoption,
     cache::StackCache,
     constraints::{ConstraintCheckers, ConstraintChecks},
-    define::{DefinitionBuilder, restrict_to_level},
+    define::DefinitionBuilder,
     deployed::DeployedStack,
     import::{
         adopt_leftovers, attach_provider_state, check_declared, data_only_imports,
         disable_rollback, disambiguate_ids, drop_undeclared, has_object, imports_from_proto,
     },
     keep_absent,
-    plugin_catalog::{PluginCatalog, check_plugin_support},
+    plugin_catalog::PluginCatalog,
     renamed::{self, check_deferred, detect_renames},
     sources::{OutputReader, Sources},
     suspend,
@@ -201,9 +200,8 @@ impl Compiler {
         options: StackOptions,
     ) -> Result<PreparedChange, SubmitError> {
         let header = given.header;
-        let level = stored.feature_level();
         let deployed = DeployedStack::new(self, stored, header, base.as_ref());
-        let settings = Settings::new(self, level, header, &options);
+        let settings = Settings::new(self, header, &options);
         // An index describes only revisions that can exist, which rules out planned outputs.
         let uses_cache = header.planned_sources.is_empty();
         let earlier =
@@ -212,11 +210,9 @@ impl Compiler {
         // Do not compile incrementally if the submission imports objects, because validating
         // imports requires all declared resources.
         let earlier = earlier.filter(|_| header.imports.is_empty() && given.exported.is_none());
-        let declared = self.declare(level, given, before, options, Some(&deployed), earlier);
+        let declared = self.declare(given, before, options, Some(&deployed), earlier);
         deployed.finish()?;
         let (mut declared, extras) = declared?;
-        check_plugin_support(level, &declared.resources)?;
-        restrict_to_level(level, &mut declared.resources)?;
         let mut imports = imports_from_proto(&header.imports)?;
         let mut warnings = extras.warnings;
         let is_new_export = given.exported.is_some() && base.is_none();
@@ -275,12 +271,7 @@ impl Compiler {
         if header.adopt {
             adopt_leftovers(stored, base.as_ref(), &mut difference);
         }
-        crate::submission::template_link::record(
-            header,
-            stored.feature_level(),
-            base.as_ref(),
-            &mut difference,
-        )?;
+        crate::submission::template_link::record(header, base.as_ref(), &mut difference)?;
         Ok(PreparedChange {
             base,
             constraint_checks: self.constraint_checks(
@@ -313,7 +304,7 @@ impl Compiler {
             files: &received.files,
             exported: received.is_export.then_some(&received.exported),
         };
-        let declared = self.declare(0, &given, &no_previous, options, None, None);
+        let declared = self.declare(&given, &no_previous, options, None, None);
         received.memory.check()?;
         let (declared, extras) = declared?;
         // Apply the log entry size limit that a real submission would hit.
@@ -344,7 +335,6 @@ impl Compiler {
 
     fn declare(
         &self,
-        level: u32,
         given: &TemplateSource<'_>,
         before: &PreviousRevision,
         options: StackOptions,
@@ -382,11 +372,6 @@ impl Compiler {
         let timeout_ms = options.timeout_ms.unwrap_or(header.usual_timeout_ms);
         if timeout_ms > 0 && pause_ms >= timeout_ms {
             return Err(error::update_timeout_error(given.template.name));
-        }
-        if level < Feature::StackOperations.since() {
-            // Drop the original CloudFormation source. The cluster may still have members that run
-            // the first release, which cannot decode a stored template with the `written` field.
-            compiled.head.written.clear();
         }
         let values = &mut compiled.parameters;
         super::secret_parameters::record(values, &before.parameters);

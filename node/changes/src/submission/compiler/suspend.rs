@@ -14,7 +14,6 @@ use anneal_statemachine::{
     command::{Consent, Definition, Difference, SetResource, StackAction, StackOptions},
     digest::{Digest, definition_digest},
     id::{ResourceId, StackId, Text},
-    level::Feature,
     view::Phase,
 };
 use anneal_store::replica::Replica;
@@ -55,10 +54,6 @@ pub fn suspension_difference(
     current: &CurrentStack,
     suspended: bool,
 ) -> Result<Difference, SubmitError> {
-    // Suspend software deployments only if the cluster's feature level supports that. An older
-    // engine would treat the suspension flag as an ordinary change and rerun the deployment.
-    let has_deployments =
-        replica.read(|state| state.feature_level()) >= Feature::LifecycleDeployments.since();
     let mut suspends: HashMap<Digest, bool> = HashMap::new();
     let mut affected = Vec::new();
     each_desired(replica, current.id, |name, desired| {
@@ -69,7 +64,7 @@ pub fn suspension_difference(
             replica.read(|state| {
                 let known = state.definition(digest);
                 let schema = known.and_then(|(type_name, _)| registry.schema(type_name));
-                schema.is_some_and(|it| it.suspends && (has_deployments || !it.takes_signals))
+                schema.is_some_and(|it| it.suspends)
             })
         });
         if can_suspend {
@@ -84,7 +79,7 @@ pub fn suspension_difference(
         if let Some(definition) = &mut resource.definition {
             set_suspended(registry, definition, suspended);
             let is_flagged = before == Some(definition.digest);
-            if suspended && has_deployments {
+            if suspended {
                 pending.extend(pending_deployment(
                     replica,
                     current.id,

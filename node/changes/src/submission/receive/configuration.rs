@@ -24,7 +24,8 @@ pub(super) fn assemble(
                 stored_digests.insert(name.clone(), digest);
                 files.insert(name, Arc::from(&*data));
             }
-            Kind::VersionGuard => check_guard(&header, &name)?,
+            // Release 0.5.0 sends this empty document, and its stored reviews may contain it.
+            Kind::VersionGuard => {}
             Kind::Environment if credentials.is_none() => credentials = Some(decode(data)?),
             Kind::PlanRecord if record.is_none() => record = Some(data),
             Kind::TerraformState if terraform_state.is_none() => terraform_state = Some(data),
@@ -57,8 +58,8 @@ pub(super) fn assemble(
     })
 }
 
-/// Returns `None` for the empty document with which a client only keeps older members from
-/// ignoring a field. Drops the decoder's error, which may quote a value.
+/// Returns `None` for an empty document, which release 0.5.0 sends along with some options.
+/// Drops the decoder's error, which may quote a value.
 pub(super) fn decode(data: Bytes) -> Result<Option<v1::PassedCredentials>, SubmitError> {
     let credentials = v1::PassedCredentials::decode(data).map_err(|_| {
         let message = "the environment of a Terraform configuration must be `PassedCredentials`";
@@ -66,18 +67,6 @@ pub(super) fn decode(data: Bytes) -> Result<Option<v1::PassedCredentials>, Submi
     })?;
     credentials.check().map_err(SubmitError::Argument)?;
     Ok((credentials != v1::PassedCredentials::default()).then_some(credentials))
-}
-
-/// Rejects a submission that has lost the option that its guard announces. An older member drops
-/// unknown fields from a header that it forwards, but passes the documents on.
-fn check_guard(header: &v1::SubmitHeader, name: &str) -> Result<(), SubmitError> {
-    let settings = header.configuration.as_ref();
-    if settings.is_some_and(|settings| settings.level_3_option().is_some()) {
-        return Ok(());
-    }
-    Err(SubmitError::Argument(format!(
-        "the member that received the request does not support {name}"
-    )))
 }
 
 /// Rejects the fields that apply only to templates.

@@ -196,23 +196,20 @@ fn request_id_must_be_uuid_v7() {
 }
 
 #[test]
-fn version_guard_is_rejected_if_an_older_member_has_dropped_its_option() {
-    let submit = |refresh_only| {
-        let header = v1::SubmitHeader {
-            name: "web".to_owned(),
-            verb: v1::Verb::Up.into(),
-            configuration: Some(v1::Configuration {
-                refresh_only,
-                ..Default::default()
-            }),
+fn document_that_release_0_5_adds_to_a_partial_plan_is_ignored() {
+    let header = v1::SubmitHeader {
+        name: "web".to_owned(),
+        verb: v1::Verb::Up.into(),
+        configuration: Some(v1::Configuration {
+            refresh_only: true,
             ..Default::default()
-        };
-        let chunk = Some(Chunk::Header(header));
-        let guard = part(Kind::VersionGuard, "-refresh-only", 0, "");
-        receive(vec![v1::SubmitChunk { chunk }, guard])
+        }),
+        ..Default::default()
     };
-    assert!(submit(true).unwrap().files.is_empty());
-    assert!(matches!(submit(false), Err(SubmitError::Argument(_))));
+    let chunk = Some(Chunk::Header(header));
+    let guard = part(Kind::VersionGuard, "-refresh-only", 0, "");
+    let received = receive(vec![v1::SubmitChunk { chunk }, guard]);
+    assert!(received.unwrap().files.is_empty());
 }
 
 #[test]

@@ -194,12 +194,12 @@ impl Cache<'_> {
     /// into the log. Returns the files that have begun to exist only on this host.
     pub(super) fn capture(
         &self,
-        read: impl Fn() -> io::Result<DirectoryStore>,
+        read: impl Fn() -> DirectoryStore,
         room: impl FnOnce() -> io::Result<Room>,
         record: impl FnOnce(Snapshot) -> io::Result<()>,
     ) -> io::Result<Vec<String>> {
         let _lock = self.storage.lock_cache()?;
-        let store = read()?;
+        let store = read();
         self.update_locked(&store)?;
         self.refill_locked(&store)?;
         let Some(manifest) = self.manifest()? else {

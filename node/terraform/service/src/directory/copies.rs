@@ -47,8 +47,7 @@ pub(super) struct Upload<'a> {
     /// The sandbox whose user owns all other files. Differs from `sandbox` for the plan user.
     pub(super) apply_sandbox: Sandbox,
     pub(super) executables: BTreeSet<&'a str>,
-    /// `None` if the cluster has no file store.
-    pub(super) store: Option<&'a DirectoryStore>,
+    pub(super) store: &'a DirectoryStore,
     /// Whether to wait for `plan/`, instead of using a temporary copy.
     pub(super) waits: bool,
 }
@@ -104,7 +103,8 @@ impl<'a> Copies<'a> {
         let copy = PlanCopy::acquire(&storage, &plan, upload.waits)?;
         let mut is_incomplete = false;
         let _operation = activity::begin("preparing the working directory");
-        if let Some(store) = upload.store.filter(|store| store.home.is_some()) {
+        let store = upload.store;
+        if store.home.is_some() {
             let cache = upload.cache(&storage);
             // If no member has the files, the plan reports their loss and starts afresh.
             pin = tree::if_exists(cache.catch_up(store))?.and(pin);
@@ -517,12 +517,7 @@ impl<'a> Copies<'a> {
         self.storage
             .stage(&manifest, &self.plan, &entries, sandbox)?;
         let upload = manifest.id.clone();
-        let Some(store) = self.upload.store else {
-            return Ok(Staged {
-                upload,
-                bundle: None,
-            });
-        };
+        let store = self.upload.store;
         let collector = Collector {
             files: &*store.files,
             sandbox,
@@ -560,9 +555,6 @@ impl<'a> Copies<'a> {
         entries: &Tree,
         room: Room,
     ) -> io::Result<bool> {
-        let Some(store) = self.upload.store else {
-            return Ok(false);
-        };
         let known = self.upload.cache(&self.storage).known()?;
         let local = known.unstorable(manifest, entries, room);
         let has_new_room = entries.iter().any(|(path, entry)| {
@@ -571,7 +563,7 @@ impl<'a> Copies<'a> {
                 && !known.token_files.contains(path)
                 && !local.contains(&**path)
         });
-        Ok(has_new_room || lacks_upload(store)?)
+        Ok(has_new_room || lacks_upload(self.upload.store)?)
     }
 
     /// Returns whether the entry at `path` in `plan/` still equals the entry that was copied from

@@ -8,7 +8,8 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 
 /// Records where a revision's actions must run, and with which files. `host` is the placement of
-/// the stack's resources: its home, or before feature level 4 the machine with the directory.
+/// the stack's resources: its home, or the machine with the directory if the revision is older than
+/// the file store.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Pin {
     pub(crate) host: String,

@@ -34,9 +34,8 @@ pub enum StackProgress {
 pub struct Trimmer {
     directories: WorkingDirectories,
     started: SystemTime,
-    /// For each trimmed directory, the use after which it was trimmed, and whether `apply/` was
-    /// included.
-    trimmed: HashMap<PathBuf, (SystemTime, bool)>,
+    /// For each trimmed directory, the use after which it was trimmed.
+    trimmed: HashMap<PathBuf, SystemTime>,
 }
 
 impl Trimmer {
@@ -48,8 +47,7 @@ impl Trimmer {
         }
     }
 
-    /// Trims the directories that are idle at the time `now`. Leaves `apply/` whole unless
-    /// `includes_apply` is set. `progress` takes the id of a stack.
+    /// Trims the directories that are idle at the time `now`. `progress` takes the id of a stack.
     ///
     /// # Errors
     ///
@@ -59,7 +57,6 @@ impl Trimmer {
         &mut self,
         stacks: &dyn StoredStacks,
         now: SystemTime,
-        includes_apply: bool,
         progress: impl Fn(u64) -> StackProgress,
     ) -> io::Result<()> {
         let mut result = Ok(());
@@ -74,8 +71,7 @@ impl Trimmer {
         self.trimmed.retain(|path, _| used.contains_key(path));
         let latest = used.values().max().copied();
         for (path, until) in used {
-            let state = (until, includes_apply);
-            if self.trimmed.get(&path) == Some(&state) || !is_due(until, latest, now) {
+            if self.trimmed.get(&path) == Some(&until) || !is_due(until, latest, now) {
                 continue;
             }
             let is_busy = |id| match progress(id) {
@@ -87,8 +83,8 @@ impl Trimmer {
                 StackProgress::Finished => false,
             };
             let storage = Storage(path);
-            match tree::if_exists(trim_unless_busy(&storage, stacks, includes_apply, is_busy)) {
-                Ok(Some(true)) => drop(self.trimmed.insert(storage.0, state)),
+            match tree::if_exists(trim_unless_busy(&storage, stacks, is_busy)) {
+                Ok(Some(true)) => drop(self.trimmed.insert(storage.0, until)),
                 Ok(_) => {}
                 Err(error) => result = result.and(Err(error)),
             }
@@ -124,7 +120,6 @@ fn is_due(until: SystemTime, latest: Option<SystemTime>, now: SystemTime) -> boo
 fn trim_unless_busy(
     storage: &Storage,
     stacks: &dyn StoredStacks,
-    includes_apply: bool,
     is_busy: impl Fn(u64) -> bool,
 ) -> io::Result<bool> {
     // The store does not keep the files of a deleted stack. After a restore, the id may belong to
@@ -143,9 +138,8 @@ fn trim_unless_busy(
     };
     storage.remove_temporary_copies()?;
     storage.empty_plan()?;
-    if let Some(stack) = stack.filter(|_| includes_apply)
-        && let Some(store) = stacks.directory(stack.id)
-    {
+    if let Some(stack) = stack {
+        let store = stacks.directory(stack.id);
         let cache = Cache {
             storage,
             stack: &stack,

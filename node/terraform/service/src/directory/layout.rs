@@ -40,7 +40,7 @@ impl Layout {
         let prefix = match (parents, &recorded) {
             (Some(parents), None) if head.is_some() && parents != Path::new("") => None,
             (Some(parents), _) => Some(parents),
-            // An older client does not send the parents.
+            // Only a submission with an inventory names the parents.
             (None, Some(recorded)) if recorded.ends_with(root) => {
                 recorded.ancestors().nth(root.iter().count())
             }

@@ -34,12 +34,14 @@ pub(super) struct Demand<'a> {
 
 /// Returns the size of the namespace's files in the file store, or 0 if it has no quota.
 pub(super) fn stored_bytes(
-    store: Option<&DirectoryStore>,
+    store: &DirectoryStore,
     policy: &Policy,
     namespace: &str,
 ) -> io::Result<u64> {
-    let store = store.filter(|_| policy.max_storage_bytes.is_some());
-    store.map_or(Ok(0), |store| store.files.usage(namespace))
+    if policy.max_storage_bytes.is_none() {
+        return Ok(0);
+    }
+    store.files.usage(namespace)
 }
 
 /// By how many bytes the namespace's quota lets a stack's generated files grow. They never use up

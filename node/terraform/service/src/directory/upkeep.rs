@@ -105,7 +105,7 @@ impl WorkingDirectories {
     ) -> io::Result<Option<DirectoryInUse>> {
         let storage = self.storage(namespace, name);
         let stack = stacks.stack(namespace, name);
-        let store = stack.as_ref().and_then(|it| stacks.directory(it.id.0));
+        let store = stack.as_ref().map(|it| stacks.directory(it.id.0));
         let mut usage = None;
         if let Some(store) = store.filter(|store| store.home.is_some()) {
             // Between the actions of an apply, the log shows that the files are still needed.
@@ -145,13 +145,9 @@ impl WorkingDirectories {
             return Ok(None);
         };
         let (policy, sandbox) = stacks.isolation(id).map_err(io::Error::other)?;
-        let read = || {
-            stacks
-                .directory(id)
-                .ok_or(io::ErrorKind::Unsupported.into())
-        };
+        let read = || stacks.directory(id);
         let room = || {
-            let stored = space::stored_bytes(Some(&read()?), &policy, namespace)?;
+            let stored = space::stored_bytes(&read(), &policy, namespace)?;
             Ok(space::Room::of(&policy, stored))
         };
         let cache = Cache {
@@ -184,9 +180,7 @@ impl WorkingDirectories {
             };
             let is_elsewhere =
                 |it: &DirectoryStore| it.home.as_ref().is_some_and(|it| it.host != host);
-            let Some(store) = stacks.directory(stack.id) else {
-                return Ok(());
-            };
+            let store = stacks.directory(stack.id);
             // After a restore, the id may belong to another stack.
             if stacks.find(&stack.namespace, &stack.name) != Some(stack.id) {
                 return Ok(());
@@ -419,17 +413,14 @@ impl Candidate {
         let deleted_at = marked.map_or_else(|| Ok(SystemTime::now()), |it| it.modified())?;
         storage.remove_previews_before(deleted_at)?;
         let stored = read_json::<Marker>(&storage.path(MARKER))?;
-        if !is_obsolete
-            && stored.is_some_and(|marker| marker.stack == *stack)
-            && let Some(store) = stacks.directory(stack.id)
-        {
+        if !is_obsolete && stored.is_some_and(|marker| marker.stack == *stack) {
             let cache = Cache {
                 storage,
                 stack,
                 sandbox: &stacks.sandbox(&stack.namespace),
             };
             // A host that was away for long comes too late. The checkout still has these files.
-            tree::if_exists(cache.refill_locked(&store))?;
+            tree::if_exists(cache.refill_locked(&stacks.directory(stack.id)))?;
         }
         Ok(())
     }
@@ -454,7 +445,8 @@ fn install_committed(
     let Some((id, head)) = stack.and_then(|it| Some((it.id.0, it.head?))) else {
         return Ok(());
     };
-    if let Some(store) = stacks.directory(id).filter(|store| store.home.is_some()) {
+    let store = stacks.directory(id);
+    if store.home.is_some() {
         let cache = Cache {
             storage,
             stack: &key(namespace, name, id),

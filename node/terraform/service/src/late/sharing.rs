@@ -31,7 +31,7 @@ pub trait SharedValues: Send + Sync {
 /// The reason why the shared values of an apply cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SharingError {
-    /// No member has a copy, for example because the cluster's feature level is too low.
+    /// No member has a copy.
     NotShared,
     /// Too many members have lost their copies.
     Lost,
@@ -66,10 +66,8 @@ impl SharedApply<'_> {
         });
         let encoded = serde_json::json!(encoded.collect::<EncodedVariables>()).to_string();
         let name = self.variables_name();
-        match (self.values).begin(self.apply, (namespace, stack), &name, encoded.into()) {
-            Ok(()) | Err(SharingError::NotShared) => Ok(()),
-            Err(_) => Err(no_quorum("ephemeral values")),
-        }
+        let begun = (self.values).begin(self.apply, (namespace, stack), &name, encoded.into());
+        begun.map_err(|_| no_quorum("ephemeral values"))
     }
 
     pub(super) fn variables(self) -> Result<InputValues, SharingError> {

@@ -13,7 +13,7 @@ use std::path::Path;
 
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::{
-    FROZEN_STATES, IMPORTED_STATE, OutputValue, SourceOutput, SourceStack, hidden,
+    IMPORTED_STATE, OutputValue, SOURCE_IMPORTED_STATES, SourceOutput, SourceStack, hidden,
 };
 use anneal_planner::ConfigurationRequest;
 use anneal_planner::publication::PublishedRevision;
@@ -27,7 +27,7 @@ use anneal_tf_value::json;
 /// request at any address.
 pub(crate) const HTTP_TYPE: &str = "Anneal::Http";
 
-const FROZEN: &str = "Anneal has imported this state, so its outputs are no longer updated, and the \
+const ALREADY_IMPORTED: &str = "Anneal has imported this state, so its outputs are no longer updated, and the \
     stack that replaced it does not match this data source, is not visible to you, or was deleted. \
     Ask for the viewer role in that stack's namespace, or select the stack with backend = \
     \"anneal\". If the configuration has returned to Terraform, push a state with a higher serial.";
@@ -102,9 +102,9 @@ pub(super) fn reject_frozen(
     let Some(fingerprint) = fingerprint(state) else {
         return Ok(());
     };
-    let is_remembered = stored(request, FROZEN_STATES).any(|known| known == fingerprint);
+    let is_remembered = stored(request, SOURCE_IMPORTED_STATES).any(|known| known == fingerprint);
     if is_remembered || reader.is_some_and(|reader| reader.is_imported(&fingerprint)) {
-        return Err(FROZEN.to_owned());
+        return Err(ALREADY_IMPORTED.to_owned());
     }
     Ok(())
 }
@@ -118,11 +118,11 @@ pub(super) fn store<'a>(
 ) {
     let imported = imported_state(request);
     let new = sources.filter_map(|source| request.output_reader?.imported_state(source.id));
-    let mut frozen: Vec<_> = stored(request, FROZEN_STATES).chain(new).collect();
+    let mut frozen: Vec<_> = stored(request, SOURCE_IMPORTED_STATES).chain(new).collect();
     frozen.sort_unstable();
     frozen.dedup();
     let frozen = (!frozen.is_empty()).then(|| frozen.join(" "));
-    for (name, text) in [(IMPORTED_STATE, imported), (FROZEN_STATES, frozen)] {
+    for (name, text) in [(IMPORTED_STATE, imported), (SOURCE_IMPORTED_STATES, frozen)] {
         values.extend(text.map(|text| (name.to_owned(), hidden(text.into()))));
     }
 }

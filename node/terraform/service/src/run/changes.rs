@@ -15,9 +15,9 @@ use anneal_tf_syntax::{Diagnostic, Diagnostics, Severity};
 use super::{Run, Session, recording};
 use crate::directory::WorkingDirectory;
 use crate::record::Record;
-use crate::state_import::legacy;
 use crate::{
     actions, blocks, deferral, deposed, late, outputs, partial_destroy, pin, remote_state,
+    unfinished_imports,
 };
 
 /// A compiled plan: the stack's new resource definitions, and the actions on its instances.
@@ -68,21 +68,9 @@ impl Run<'_> {
             let postponed = self.postponed(session, plan);
             plan.deposed = deposed::list(session.context, plan, stored.stack, &postponed);
         }
-        // Without `can_record_objects`, the engines adopt the objects of a state file.
-        let is_state_file = self.request.terraform_state.is_some() && session.imported.is_none();
-        if is_state_file {
-            legacy::check_complete(plan)?;
-        }
-        let is_recorded = |change: &ResourceChange| {
-            self.request.can_record_objects && recording::replaces_import(change, session.stored)
-        };
-        let has_permits = (self.request.stack).is_none_or(|stack| stack.can_postpone_deletions);
-        let has_state = |change: &ResourceChange| {
-            let name = change.address.to_resource_name();
-            is_state_file
-                || (change.import_id.is_none() && session.stored.unfinished_import(&name).is_some())
-        };
-        let compiled = match legacy::check_replacements(plan, is_recorded, has_state, has_permits) {
+        let stored = session.stored;
+        let is_recorded = |change: &ResourceChange| recording::replaces_import(change, stored);
+        let compiled = match unfinished_imports::check_replacements(plan, stored, is_recorded) {
             Ok(()) => compiled.transpose(),
             Err(error) if self.is_display_only => Err(error),
             Err(error) => return Err(error.into()),
@@ -128,7 +116,7 @@ impl Run<'_> {
         }
         if plan.is_refresh_only {
             let mut changes = super::refresh::changes(session, plan, &options)?;
-            self.add_records(session, plan, &options, &mut changes)?;
+            recording::add(session, plan, &options, &mut changes)?;
             return Ok(changes);
         }
         let mut compilation = self.declare(session, plan, &options)?;
@@ -174,7 +162,6 @@ impl Run<'_> {
         let mut changes = Changes {
             pins_deletions: options.host.is_some()
                 && has_new_files
-                && stored.stack.can_postpone_deletions
                 && instances.iter().any(is_deleted),
             blocks: blocks::graph(plan, stored, &instances, self.configuration.destroy),
             compiled: Some(compiled),
@@ -190,21 +177,8 @@ impl Run<'_> {
             is_pinned: options.host.is_some(),
             home: None,
         };
-        self.add_records(session, plan, &options, &mut changes)?;
+        recording::add(session, plan, &options, &mut changes)?;
         Ok(changes)
-    }
-
-    fn add_records(
-        &self,
-        session: &Session<'_>,
-        plan: &PlannedChanges,
-        options: &CompileOptions,
-        changes: &mut Changes,
-    ) -> Result<(), Diagnostic> {
-        if !self.request.can_record_objects {
-            return Ok(());
-        }
-        recording::add(session, plan, options, changes)
     }
 
     /// Returns the instances that await deletion, and that `plan` leaves to a later plan.
@@ -212,7 +186,7 @@ impl Run<'_> {
         let stored = session.stored;
         if self.import.is_some() {
             crate::edits::postponed(stored)
-        } else if self.configuration.is_partial() && stored.stack.can_postpone_deletions {
+        } else if self.configuration.is_partial() {
             actions::untargeted_deletions(plan, stored)
         } else {
             BTreeSet::new()
@@ -346,7 +320,6 @@ impl Run<'_> {
                 .map(|instance| (instance.name.clone(), instance.attributes.clone()))
                 .collect(),
             deleting_providers: session.stored.deleting_providers(plan),
-            can_provision_removed: stack.can_postpone_deletions,
             declared,
             applied_provisioners: provisioners.collect(),
             deposed: deposed.collect(),

@@ -3,12 +3,12 @@
 use std::fs::{self, File};
 use std::time::SystemTime;
 
-use anneal_planner::SubmitError;
+use anneal_planner::{HOME_PLACEMENT, SubmitError};
 use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_tf_service::WorkingDirectories;
 
-use crate::project::{CLUSTER, HOST, Project, actions, assert_invalid, assert_stale, text};
+use crate::project::{CLUSTER, Project, actions, assert_invalid, assert_stale, text};
 
 const SOURCE: &str = r#"resource "terraform_data" "a" {}"#;
 
@@ -137,11 +137,12 @@ fn lost_working_directory_must_be_reviewed() {
     let reviewed = project.preview().unwrap();
     assert!(!reviewed.summary.has_changes);
     fs::remove_dir_all(project.storage("apply")).unwrap();
+    project.stored_files.clear();
     assert_stale(project.apply(&reviewed), "working directory was lost");
 
     let plan = project.preview().unwrap();
-    assert!(plan.summary.has_changes && text(&plan).contains("working directory is missing"));
-    assert_eq!(plan.new_host.as_deref(), Some(HOST));
+    assert!(plan.summary.has_changes && text(&plan).contains("no reachable member has"));
+    assert_eq!(plan.new_host.as_deref(), Some(HOME_PLACEMENT));
 }
 
 #[test]

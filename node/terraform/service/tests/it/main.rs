@@ -9,4 +9,5 @@ mod reuse;
 mod review;
 mod secrets;
 mod state_files;
+mod store;
 mod tokens;

@@ -256,17 +256,3 @@ fn plan_with_an_unsupported_connection_cannot_be_applied() {
         assert_eq!(summary.plan_id, "");
     }
 }
-
-#[test]
-fn recent_construct_needs_an_upgraded_cluster() {
-    let mut project = Project::new(r#"resource "terraform_data" "a" { input = 1 }"#);
-    project.allows_recent_language = false;
-    project.preview().unwrap();
-    project.write("more.tf", "locals { a = convert(1, string) }");
-    assert_invalid(
-        project.preview(),
-        "`convert` requires a higher cluster feature level",
-    );
-    project.allows_recent_language = true;
-    project.preview().unwrap();
-}

@@ -1,11 +1,12 @@
 //! The inputs of a plan, and an in-memory stack that applies plans as a member and an engine would.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use anneal_definition::{Files, Limits};
 use anneal_planner::{
-    ConfigurationPlan, ConfigurationPlanner as _, ConfigurationRequest, InstanceAction, Purpose,
-    StoredInstance, StoredStack, SubmitError,
+    ConfigurationPlan, ConfigurationPlanner as _, ConfigurationRequest, DirectoryStore, FileId,
+    InstanceAction, Purpose, StoredHome, StoredInstance, StoredStack, SubmitError,
 };
 use anneal_policy::Policy;
 use anneal_proto::v1;
@@ -16,8 +17,10 @@ use prost::Message;
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 
+use crate::store::MemoryFiles;
+
 pub(crate) const CLUSTER: &str = "cluster";
-pub(crate) const HOST: &str = "host-a";
+const HOST: &str = "host-a";
 
 pub(crate) type Outcome = Result<ConfigurationPlan, SubmitError>;
 
@@ -25,7 +28,6 @@ pub(crate) type Outcome = Result<ConfigurationPlan, SubmitError>;
 pub(crate) struct Project {
     pub(crate) host_directory: TempDir,
     pub(crate) allows_local_directory: bool,
-    pub(crate) allows_recent_language: bool,
     pub(crate) policy: Policy,
     pub(crate) sandbox: Sandbox,
     pub(crate) configuration: v1::Configuration,
@@ -33,9 +35,11 @@ pub(crate) struct Project {
     pub(crate) files: Files,
     /// A Terraform state file to import.
     pub(crate) terraform_state: Option<String>,
-    pub(crate) can_record_objects: bool,
     pub(crate) stack: Option<StoredStack>,
     pub(crate) deleted_stack: Option<u64>,
+    pub(crate) stored_files: Arc<MemoryFiles>,
+    /// The home of `stack`. Has no meaning without a stack.
+    home: Option<StoredHome>,
 }
 
 /// The private data of an instance, as an engine stores it.
@@ -51,16 +55,16 @@ impl Project {
         Self {
             host_directory: tempfile::tempdir().unwrap(),
             allows_local_directory: false,
-            allows_recent_language: true,
             policy: Policy::default(),
             sandbox: Sandbox::default(),
             configuration: v1::Configuration::default(),
             replace: Vec::new(),
             files: [("main.tf".to_owned(), source.as_bytes().into())].into(),
             terraform_state: None,
-            can_record_objects: true,
             stack: None,
             deleted_stack: None,
+            stored_files: Arc::default(),
+            home: None,
         }
     }
 
@@ -144,6 +148,13 @@ impl Project {
             plan_id: reviewed.map(|plan| plan.summary.plan_id.clone()),
             ..Default::default()
         };
+        let store = DirectoryStore {
+            files: self.stored_files.clone(),
+            cluster_id: CLUSTER.to_owned(),
+            home: self.stack.as_ref().and_then(|_| self.home.clone()),
+            has_equal_paths: true,
+            settled_revision: self.stack.as_ref().map_or(0, |stack| stack.revision),
+        };
         let request = ConfigurationRequest {
             header: &header,
             files: &self.files,
@@ -153,14 +164,12 @@ impl Project {
             changes_credentials: false,
             forgoes_tokens: false,
             terraform_state: self.terraform_state.as_deref().map(str::as_bytes),
-            can_record_objects: self.can_record_objects,
             purpose: reviewed.map_or(Purpose::Preview, |plan| Purpose::Apply {
                 record: &plan.record,
             }),
             cluster_id: CLUSTER,
             host: HOST,
-            allows_recent_language: self.allows_recent_language,
-            store: None,
+            store: Some(&store),
             stack: self.stack.as_ref(),
             publication: None,
             deleted_stack: self.deleted_stack,
@@ -184,6 +193,15 @@ impl Project {
         self.configuration.terraform_json = false;
         let plan = self.apply(&reviewed).unwrap();
         let compiled = plan.compiled.unwrap();
+        if self.stack.is_none() {
+            self.home = None;
+        }
+        if let Some(planned) = plan.home {
+            let home = self.home.get_or_insert_default();
+            home.host = planned.host.to_string();
+            home.upload = planned.upload.map(FileId::from).or(home.upload);
+            home.version += 1;
+        }
         let previous = self.stack.take().unwrap_or_default();
         let revision = previous.revision + 1;
         let document: Json = serde_json::from_slice(&reviewed.document).unwrap();
@@ -221,7 +239,6 @@ impl Project {
             id: 1,
             revision,
             is_converged: true,
-            can_postpone_deletions: true,
             head: compiled.head.text,
             parameters: compiled.parameters,
             outputs: (compiled.outputs.into_iter())

@@ -31,13 +31,6 @@ fn importing(source: &str, state: &Json) -> Project {
     project
 }
 
-/// Like [`importing`], on a cluster below feature level 5.
-fn adopting(source: &str, state: &Json) -> Project {
-    let mut project = importing(source, state);
-    project.can_record_objects = false;
-    project
-}
-
 #[test]
 fn import_records_what_the_plan_keeps_or_deletes_but_not_what_it_forgets() {
     let mut project = importing(
@@ -101,34 +94,28 @@ fn unfinished_adoption_must_be_continued() {
 }
 
 #[test]
-fn older_cluster_refuses_undeclared_and_tainted_objects() {
-    let state = state_file(&[("a", "new"), ("b", "old")]);
-    assert_invalid(
-        adopting(ONE, &state).preview(),
-        "cannot import terraform_data.b",
-    );
-
-    let mut state = state_file(&[("a", "old")]);
-    state["resources"][0]["instances"][0]["status"] = "tainted".into();
-    assert_invalid(adopting(ONE, &state).preview(), "the object is tainted");
-}
-
-#[test]
-fn older_cluster_rejects_deposed_objects_and_encrypted_states() {
-    let mut deposed = state_file(&[("a", "new")]);
-    deposed["resources"][0]["instances"][0]["deposed"] = "0000abcd".into();
+fn import_rejects_an_encrypted_state() {
     let encrypted = json!({"encrypted_data": "AAAA", "encryption_version": "v0"});
-    for (state, expected) in [
-        (deposed, "terraform_data.a: a deposed object"),
-        (encrypted, "encrypted by OpenTofu"),
-    ] {
-        assert_invalid(adopting(ONE, &state).preview(), expected);
-    }
+    assert_invalid(
+        importing(ONE, &encrypted).preview(),
+        "encrypted by OpenTofu",
+    );
 }
 
 #[test]
-fn older_cluster_refuses_unaccepted_and_forced_replacements() {
-    let mut project = adopting(
+fn unfinished_adoption_refuses_a_forced_replacement() {
+    let mut project = Project::applied(ONE);
+    let state = json!({"schema_version": 0, "attributes": r#"{"id":"1"}"#});
+    let stack = project.stack();
+    stack.instances.clear();
+    (stack.importing).insert("terraform_data.a".to_owned(), state.to_string().into());
+    project.replace = vec!["terraform_data.a".to_owned()];
+    assert_invalid(project.preview(), "cannot import terraform_data.a");
+}
+
+#[test]
+fn import_replaces_objects_only_if_changes_are_accepted() {
+    let mut project = importing(
         r#"resource "terraform_data" "a" { triggers_replace = timestamp() }
         resource "terraform_data" "b" { triggers_replace = terraform_data.a.id }
         resource "terraform_data" "c" { input = terraform_data.b.id }
@@ -139,8 +126,6 @@ fn older_cluster_refuses_unaccepted_and_forced_replacements() {
     assert_invalid(project.apply(&reviewed), "pass --accept-changes");
     project.configuration.accept_changes = true;
     project.apply(&reviewed).unwrap();
-    project.replace = vec!["terraform_data.c".to_owned()];
-    assert_invalid(project.preview(), "cannot import terraform_data.c");
 }
 
 #[test]

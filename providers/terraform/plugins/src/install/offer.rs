@@ -1,7 +1,6 @@
 //! Offers this host's packages to other cluster members, and defines the messages of that exchange.
 //!
-//! Both messages extend the JSON of a [`SelectedProvider`]. Releases up to 0.4.0 exchange only that
-//! JSON and the executable, and ignore the additional fields.
+//! Both messages extend the JSON of a [`SelectedProvider`].
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

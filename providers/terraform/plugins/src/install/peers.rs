@@ -118,8 +118,9 @@ impl Peers {
         if let Some(installed) = self.install(places, &request).await? {
             return Ok(Some(installed));
         }
-        // A member of release 0.4.0 or earlier sends only the executable. That is enough to run
-        // the provider, and a whole package replaces the copy later.
+        // A member may have the build without offering its package, which may be packed or too
+        // large to list. The executable is enough to run the provider, and a whole package replaces
+        // the copy later.
         let staging = staging_dir(places).await?;
         let file = staging.path().join(bare_name(chosen));
         let outcome = self.fetch(chosen, &chosen.sha256, PACKAGE_MAX_BYTES, &file);

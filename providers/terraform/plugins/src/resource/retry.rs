@@ -105,7 +105,7 @@ impl Resource<'_> {
         }
         let was_repeat = (object.unfinished_update.take()).is_some_and(|it| it.repeats > 0);
         // A template retries a failed update, starting from a read.
-        if !ctx.records_state() || !(self.is_hcl || was_repeat) {
+        if !(self.is_hcl || was_repeat) {
             return Ok(object);
         }
         let left = self.to_object(&object)?;

@@ -152,7 +152,7 @@ impl Resource<'_> {
         known: &ExistingObject,
         update: Option<&UnfinishedUpdate>,
     ) -> Result<(), Failure> {
-        let Some(ctx) = self.ctx.filter(|ctx| ctx.records_state()) else {
+        let Some(ctx) = self.ctx else {
             return Ok(());
         };
         let mut object = self.to_object(known)?;

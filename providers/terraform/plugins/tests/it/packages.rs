@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use anneal_provider::{DownloadOutcome, PluginDownload, PluginPeers};
 use anneal_terraform::install::{
     LockedVersion, Origin, ProviderSources, Requirement, SelectedProvider, executable, install,
-    local_executable, newest_available_locally, offer, requested_file, resolve,
+    offer, requested_file, resolve,
 };
 use async_trait::async_trait;
 use serde_json::{Value, json};
@@ -18,14 +18,12 @@ use crate::servers::{registry, sha256};
 use crate::site::FakeServer;
 
 const PROGRAM: &str = "terraform-provider-box_v2.0.0_x5";
-/// The name under which release 0.4.0 stored an executable from another member.
+/// The name under which an executable is stored that arrives without its package.
 const BARE_PROGRAM: &str = "terraform-provider-box_v2.0.0";
 
 /// Another member, which answers from its own directories.
 struct Lender {
     host: Host,
-    /// Whether the member knows only executables, like release 0.4.0.
-    is_old: bool,
     /// Changes each offer before it is sent.
     alter: Box<dyn Fn(&mut Value) + Send + Sync>,
     /// The names of the files that were sent.
@@ -55,7 +53,6 @@ impl Lender {
     fn on(host: Host) -> Self {
         Self {
             host,
-            is_old: false,
             alter: Box::new(|_| ()),
             sent: Mutex::default(),
         }
@@ -85,15 +82,7 @@ impl PluginPeers for Lender {
         let source = source.parse().unwrap();
         let versions = versions.parse().unwrap();
         let places = self.places();
-        let mut offered = if self.is_old {
-            json!(
-                newest_available_locally(&places, &source, &versions)
-                    .await
-                    .unwrap()
-            )
-        } else {
-            json!(offer(&places, &source, &versions).await.unwrap())
-        };
+        let mut offered = json!(offer(&places, &source, &versions).await.unwrap());
         if offered.is_null() {
             return Vec::new();
         }
@@ -107,11 +96,7 @@ impl PluginPeers for Lender {
         into: &Path,
     ) -> Result<DownloadOutcome, String> {
         let request = wanted.chosen.clone();
-        let file = if self.is_old {
-            local_executable(&self.places(), &serde_json::from_value(request).unwrap()).await
-        } else {
-            requested_file(&self.places(), &serde_json::from_value(request).unwrap()).await
-        };
+        let file = requested_file(&self.places(), &serde_json::from_value(request).unwrap()).await;
         let Some(file) = file.unwrap() else {
             return Ok(DownloadOutcome::ByNobody);
         };
@@ -264,30 +249,19 @@ async fn offer_with_a_bad_path_size_or_digest_installs_nothing() {
 }
 
 #[tokio::test]
-async fn release_0_4_understands_an_offer_and_gets_the_executable() {
-    let lender = Lender::new();
-    let offered = lender.offered("acme/box", "").await.remove(0);
-    let selected: SelectedProvider = serde_json::from_value(offered).unwrap();
-    assert_eq!(selected, chosen());
-    let request = serde_json::from_value(json!(selected)).unwrap();
-    let file = requested_file(&lender.places(), &request).await.unwrap();
-    assert!(file.unwrap().ends_with(PROGRAM));
-}
-
-#[tokio::test]
-async fn executable_from_release_0_4_is_completed_once_a_member_offers_its_package() {
+async fn bare_executable_is_completed_once_a_member_offers_its_package() {
     let host = Host::new();
-    let old = Arc::new(Lender {
-        is_old: true,
+    let unlisted = Arc::new(Lender {
+        alter: Box::new(|offer| offer["packages"] = json!([])),
         ..Lender::new()
     });
-    let program = executable(&borrowing(&host, &old), &chosen())
+    let program = executable(&borrowing(&host, &unlisted), &chosen())
         .await
         .unwrap();
     assert_eq!(program, package_dir(&host).join(BARE_PROGRAM));
 
-    let upgraded = Arc::new(Lender::new());
-    let places = borrowing(&host, &upgraded);
+    let listed = Arc::new(Lender::new());
+    let places = borrowing(&host, &listed);
     assert_eq!(executable(&places, &chosen()).await.unwrap(), program);
     let completed = async {
         while !package_dir(&host).join("tools/helper").exists() {

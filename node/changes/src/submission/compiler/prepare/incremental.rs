@@ -31,7 +31,6 @@ pub(crate) struct CachedIndex {
 /// compared separately.
 #[derive(PartialEq)]
 pub(super) struct Settings {
-    feature_level: u32,
     is_suspended: bool,
     is_delegated: bool,
     policy_version: Option<u64>,
@@ -40,12 +39,10 @@ pub(super) struct Settings {
 impl Settings {
     pub(super) fn new(
         compiler: &Compiler,
-        feature_level: u32,
         header: &v1::SubmitHeader,
         options: &StackOptions,
     ) -> Self {
         Self {
-            feature_level,
             is_suspended: options.suspended,
             is_delegated: !header.delegated.is_empty(),
             policy_version: compiler.admission.as_ref().map(|it| it.policy_version),

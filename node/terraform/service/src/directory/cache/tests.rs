@@ -162,7 +162,7 @@ impl Cluster {
             sandbox: &self.sandbox,
             apply_sandbox: self.sandbox.for_applies(),
             executables: BTreeSet::from(["run.sh"]),
-            store: Some(&store),
+            store: &store,
             waits: false,
         };
         let pin = Pin {
@@ -194,7 +194,7 @@ impl Cluster {
             self.commit(|home| home.snapshot = Some(snapshot.id));
             Ok(())
         };
-        let read = || Ok(self.log.borrow().clone());
+        let read = || self.log.borrow().clone();
         self.on(host, |cache| cache.capture(read, || Ok(room), record))
     }
 
@@ -363,7 +363,7 @@ fn snapshot_that_commits_late_reverts_nothing() {
         delayed = Some(snapshot.id);
         Err(io::ErrorKind::HostUnreachable.into())
     };
-    let read = || Ok(cluster.log.borrow().clone());
+    let read = || cluster.log.borrow().clone();
     assert!(cluster.on("a", |cache| Ok(
         cache.capture(read, || Ok(Room::UNLIMITED), record).is_err()
     )));

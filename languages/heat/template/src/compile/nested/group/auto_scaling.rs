@@ -53,30 +53,14 @@ impl MemberNumbers {
 
     /// Resizes the group to `size` members. `reused` is the maximum number of existing members to
     /// keep. New members fill the remaining places.
-    fn resize(
-        &mut self,
-        size: usize,
-        reused: usize,
-        before: &PreviousGroup<'_>,
-    ) -> GroupResult<()> {
-        let allows_gaps = before.deployed.is_none_or(|stack| stack.allows_gaps());
+    fn resize(&mut self, size: usize, reused: usize, before: &PreviousGroup<'_>) {
         if reused < self.members.len() {
             self.shrink(reused, before);
-        }
-        if !allows_gaps && let Some(last) = self.members.last() {
-            self.next = last + 1;
         }
         while self.members.len() < size {
             self.members.push(self.next);
             self.next += 1;
         }
-        if !allows_gaps && self.has_gaps() {
-            let message = "shrinking this group would remove its unhealthy members first, which \
-                           requires a cluster upgrade; run `anneal cluster upgrade`, then try \
-                           again";
-            return Err(("", message.into()));
-        }
-        Ok(())
     }
 
     /// Shrinks the group to `size`, removing the least healthy members first and breaking ties by
@@ -208,7 +192,6 @@ pub(super) fn members(
     zones: Option<String>,
     before: &PreviousGroup<'_>,
 ) -> GroupResult<Members> {
-    let zones = zones.filter(|_| before.deployed.is_none_or(|stack| stack.allows_names()));
     let is_replaced = is_replaced(zones.as_deref(), before)?;
     let state = StoredGroupState(before.state);
     let continued = before.state.filter(|_| !is_replaced);
@@ -227,7 +210,7 @@ pub(super) fn members(
     } else {
         size.members.min(existing.len()) - exchanged.unwrap_or(0)
     };
-    numbers.resize(size.members, reused, before)?;
+    numbers.resize(size.members, reused, before);
     let mut now = json!({
         "asked": size.requested, "first": numbers.first(), "size": size.members,
         "min": size.min, "max": size.max, "wanted": size.desired,
@@ -244,7 +227,7 @@ pub(super) fn members(
     } else if exchanged.is_some() {
         batches.delay_removals(first_unused..numbers.next, &mut now);
     }
-    let named = names::assign(&numbers.members, &existing, before, &mut now)?;
+    let named = names::assign(&numbers.members, &existing, before, &mut now);
     let cooldown = given.size("cooldown")?.filter(|_| has_heat_form);
     let generation = state.number(GENERATION).unwrap_or(0) + u64::from(is_replaced);
     for (key, number) in [

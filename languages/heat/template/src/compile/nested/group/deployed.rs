@@ -55,8 +55,7 @@ impl Deployed<'_> {
             return is_expanded.unwrap_or(is_new);
         };
         let is_single = || self.paths(path).any(|path| stack.is_single_resource(&path));
-        stack.allows_names()
-            && is_expanded.unwrap_or_else(|| stack.uses_heat_form() && !is_single())
+        is_expanded.unwrap_or_else(|| stack.uses_heat_form() && !is_single())
     }
 
     /// Returns `path`, followed by the paths that the resource had before it was renamed.

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value as Json};
 
-use super::{GroupResult, PreviousGroup};
+use super::PreviousGroup;
 use crate::compile::nested::batches::{ROLLOUT, short_digest};
 
 /// The key in a group's stored state that maps member numbers to names. Members that are named by
@@ -59,17 +59,11 @@ pub(super) fn assign(
     existing: &[u64],
     before: &PreviousGroup<'_>,
     state: &mut Json,
-) -> GroupResult<MemberNames> {
+) -> MemberNames {
     let has_names = before.state.is_some_and(|state| state.get(NAMES).is_some());
-    let allows_names = before.deployed.map(|stack| stack.allows_names());
-    if has_names && allows_names == Some(false) {
-        let message = "the group's members have custom names, and support for custom names \
-                       requires a cluster upgrade; run `anneal cluster upgrade`, then try again";
-        return Err(("", message.into()));
-    }
-    let allows_names = allows_names == Some(true);
     let has_heat_form = has_heat_form(before);
-    let is_unique = allows_names && has_heat_form && (has_names || before.group_context.has_peers);
+    let is_unique =
+        before.deployed.is_some() && has_heat_form && (has_names || before.group_context.has_peers);
     let suffix = short_digest(before.path.as_bytes(), SUFFIX_BYTES);
     let by_position = (before.state).map_or(has_heat_form, |state| state[BY_POSITION] == true);
     let (mut names, mut selectors, mut recorded) = (Vec::new(), BTreeMap::new(), Map::new());
@@ -102,5 +96,5 @@ pub(super) fn assign(
     if !recorded.is_empty() {
         state[NAMES] = recorded.into();
     }
-    Ok(MemberNames { names, selectors })
+    MemberNames { names, selectors }
 }

@@ -24,14 +24,6 @@ impl DeployedGroups for Caller {
         MemberReferences::default()
     }
 
-    fn allows_gaps(&self) -> bool {
-        true
-    }
-
-    fn allows_names(&self) -> bool {
-        true
-    }
-
     fn uses_heat_form(&self) -> bool {
         self.is_heat
     }

@@ -10,7 +10,6 @@ struct FakeStack {
     health: Vec<(&'static str, MemberHealth)>,
     /// The entries of `removal_policies` in the deployed revision.
     listed: Vec<&'static str>,
-    old_level: bool,
 }
 
 impl DeployedGroups for FakeStack {
@@ -27,10 +26,6 @@ impl DeployedGroups for FakeStack {
                 .collect(),
             listed: self.listed.iter().map(ToString::to_string).collect(),
         }
-    }
-
-    fn allows_gaps(&self) -> bool {
-        !self.old_level
     }
 }
 
@@ -120,21 +115,6 @@ fn chosen_members_stay_and_numbers_are_not_reused() {
     );
     assert_eq!(names(&stack.resize(3, &shrunk)), "0 2 4");
     assert_eq!(names(&stack.resize(1, &stack.resize(0, &shrunk))), "4");
-}
-
-#[test]
-fn old_feature_level_refuses_gaps_and_numbers_consecutively() {
-    let stack = |name| FakeStack {
-        old_level: true,
-        ..FakeStack::with(&[(name, MemberHealth::Broken)])
-    };
-    let three = scaling_group(3);
-    let (_, message) = stack("1").try_resize(2, Some(&three.state)).unwrap_err();
-    let message = message.text;
-    assert!(message.contains("anneal cluster upgrade"), "{message}");
-    let shrunk = stack("2").resize(2, &three);
-    assert_eq!(names(&shrunk), "0 1");
-    assert_eq!(names(&stack("2").resize(3, &shrunk)), "0 1 2");
 }
 
 #[test]

@@ -1,71 +1,33 @@
-//! The limits of an import that engines carry out, by adopting each object in place of its create.
+//! Limits the replacements of objects that engines import, by adopting each in place of its create.
 //!
-//! A cluster below feature level 5 imports a state file in this way. A newer cluster only finishes
-//! such imports.
+//! Release 0.4.0 imported a whole state file in this way, and a stack may still hold such an import.
 
 use std::collections::BTreeSet;
 
-use anneal_proto::v1;
-use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ResourceMode};
+use anneal_tf_modules::address::ConfigResource;
 use anneal_tf_plan::{Action, ActionReason, PlannedChanges, ResourceChange};
-use anneal_tf_syntax::{Diagnostic, Diagnostics};
+use anneal_tf_syntax::Diagnostic;
 
-use crate::state_file::ImportedState;
+use crate::stored::Stored;
 
 /// Resource types without an external object, which can be deleted before their dependents.
 const STATE_ONLY_TYPES: [&str; 2] = ["null_resource", "terraform_data"];
-
-const UPGRADE_ADVICE: &str =
-    "This import requires a higher cluster feature level: run `anneal cluster upgrade` first.";
-
-/// Refuses a partial plan, and the objects that an engine cannot adopt.
-pub(crate) fn check_state(
-    imported: &ImportedState,
-    configuration: &v1::Configuration,
-) -> Result<(), Diagnostics> {
-    if configuration.is_partial() {
-        let summary = "cannot import a state file with -target, -exclude or -refresh-only";
-        return Err(Diagnostic::error(summary)
-            .with_detail(UPGRADE_ADVICE)
-            .into());
-    }
-    let deposed = imported.deposed.iter().map(|deposed| &deposed.address);
-    refuse(deposed, "a deposed object awaits deletion")?;
-    let tainted = imported.state.resources.iter().filter(|it| it.1.tainted);
-    refuse(tainted.map(|it| it.0), "the object is tainted")
-}
-
-/// Checks that the plan imports every object in the Terraform state file. Fails if an object is
-/// missing from the configuration, or depends on values that are not known yet.
-pub(crate) fn check_complete(plan: &PlannedChanges) -> Result<(), Diagnostics> {
-    let deleted = plan
-        .resources
-        .iter()
-        .filter(|it| it.action == Action::Delete);
-    let undeclared = deleted.map(|change| &change.address);
-    refuse(undeclared, "the object is not in the configuration")?;
-    let objects = plan.prior_state.resources.keys();
-    let managed = objects.filter(|it| it.resource.mode == ResourceMode::Managed);
-    let deferred = managed.filter(|address| !plan.covers_instance(address));
-    refuse(
-        deferred,
-        "the object depends on values that are not known yet",
-    )
-}
 
 /// Refuses the replacements of imported objects that the apply cannot perform as planned.
 ///
 /// The plan cannot attach directives or ordering to an instance that does not exist yet. The engine
 /// replaces an imported object only when its provider asks for that, and before it has imported the
-/// object's dependents. `has_state` selects the objects that are imported from a state file, and
-/// `has_permits` is set if the cluster can permit a replacement before the import. The objects that
-/// the plan records itself have no such limits.
+/// object's dependents. `is_recorded` selects the objects that the plan records itself, which have no
+/// such limits.
 pub(crate) fn check_replacements(
     plan: &PlannedChanges,
+    stored: &Stored<'_>,
     is_recorded: impl Fn(&ResourceChange) -> bool,
-    has_state: impl Fn(&ResourceChange) -> bool,
-    has_permits: bool,
 ) -> Result<(), Diagnostic> {
+    let has_state = |change: &ResourceChange| {
+        let name = change.address.to_resource_name();
+        change.import_id.is_none() && stored.unfinished_import(&name).is_some()
+    };
     let replaced = || {
         let changes = plan.resources.iter();
         changes.filter(|change| change.action.is_replace() && !is_recorded(change))
@@ -91,7 +53,7 @@ pub(crate) fn check_replacements(
         let is_converted = previous.is_some_and(|old| old.resource.type_name != *type_name);
         let reason = if !is_state_file && change.import_id.is_none() && !is_converted {
             continue;
-        } else if !is_state_file || !has_permits {
+        } else if !is_state_file {
             "the plan also replaces the object"
         } else if change.reason != Some(ActionReason::ReplaceBecauseCannotUpdate) {
             "-replace or `replace_triggered_by` also replaces the object"
@@ -143,17 +105,4 @@ fn changed_strings(change: &ResourceChange) -> impl Iterator<Item = (&str, &str)
         let (old, new) = (old.as_str()?, change.after.get(name)?.as_str()?);
         (old != new).then_some((old, new))
     })
-}
-
-fn refuse<'a>(
-    objects: impl Iterator<Item = &'a InstanceAddress>,
-    reason: &str,
-) -> Result<(), Diagnostics> {
-    let errors = objects.map(|address| {
-        Diagnostic::error(format!("cannot import {address}: {reason}")).with_detail(UPGRADE_ADVICE)
-    });
-    match errors.collect::<Diagnostics>() {
-        errors if errors.is_empty() => Ok(()),
-        errors => Err(errors),
-    }
 }
