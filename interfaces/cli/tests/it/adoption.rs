@@ -77,9 +77,9 @@ fn adoption_keeps_reported_drift_and_refuses_an_export_that_omits_objects() {
     let template = FIRST.replace("properties", "stateful: true, properties");
     let template = template + GENERATED;
     write("shop.yaml", &template.replace("db", "original"));
-    run("stack create shop -f shop.yaml --drift report --wait", 0);
+    run("up shop.yaml --drift report", 0);
     write("shop.yaml", &template);
-    run("stack update shop -f shop.yaml --drift report --wait", 0);
+    run("up shop.yaml --drift report --no-refresh", 0);
     write("motd", "live");
     write("note", "live");
     move_stack(0);
@@ -101,7 +101,7 @@ fn adoption_keeps_reported_drift_and_refuses_an_export_that_omits_objects() {
         "shop.yaml",
         &template.replace("HOME/note", "HOME/note/below"),
     );
-    run("stack update shop -f shop.yaml --on-failure halt --wait", 3);
+    run("up shop.yaml --on-failure halt --no-refresh", 3);
     let refusal = move_stack(1);
     assert!(refusal.contains("omitted_objects"), "{refusal}");
 }

@@ -1,4 +1,4 @@
-//! Tests for `anneal up` and `anneal down` with local state instead of a remote cluster.
+//! Tests for `anneal up` and `anneal destroy` with local state instead of a remote cluster.
 
 use std::fs;
 use std::path::Path;
@@ -86,7 +86,7 @@ fn wait_for_output(child: Child) -> CliOutput {
 }
 
 #[test]
-fn up_creates_and_updates_stack_and_down_deletes_it() {
+fn up_creates_and_updates_stack_and_destroy_deletes_it() {
     let directory = directory();
     let dir = directory.path();
     write(&directory, "site.yaml", SITE);
@@ -114,8 +114,8 @@ fn up_creates_and_updates_stack_and_down_deletes_it() {
         format!("bye {secret}")
     );
 
-    let down = anneal_in(dir, &["down"]);
-    assert_eq!(down.code, 0, "{}{}", down.stdout, down.stderr);
+    let deleted = anneal_in(dir, &["destroy", "--yes"]);
+    assert_eq!(deleted.code, 0, "{}{}", deleted.stdout, deleted.stderr);
     assert!(!dir.join("site").exists());
     assert_eq!(json(dir, &["stack", "list"]), Value::Array(Vec::new()));
     assert_eq!(anneal_in(dir, &["stack", "show", "site"]).code, 1);
@@ -177,14 +177,19 @@ resources:
         )
     };
     write(&directory, "shop.yaml", &stack("note", "old"));
-    write(&directory, "other.yaml", &stack("other", "new"));
+    let export = serde_json::json!({ "template": stack("other", "new"), "resources": {} });
+    write(&directory, "other.json", &export.to_string());
     run_ok(dir, &["up", "-f", "shop.yaml"]);
-    write(&directory, "shop.yaml", &stack("note", "new"));
-    run_ok(dir, &["stack", "update", "shop", "-f", "shop.yaml"]);
+    let edited = stack("note", "new");
+    write(&directory, "shop.yaml", &edited);
+    let (_version, patch) = edited.split_once('\n').expect("several lines");
+    write(&directory, "patch.yaml", patch);
+    run_ok(dir, &["stack", "patch", "shop", "-f", "patch.yaml"]);
     for arguments in [
         ["up", "-f", "shop.yaml", "--preview"].as_slice(),
-        &["stack", "preview", "shop", "-f", "shop.yaml"],
-        &["stack", "create", "other", "-f", "other.yaml"],
+        &["plan", "shop.yaml"],
+        &["stack", "patch", "shop", "-f", "patch.yaml", "--preview"],
+        &["stack", "adopt", "other", "-f", "other.json"],
         &["up", "-f", "shop.yaml", "--preview"],
     ] {
         run_ok(dir, arguments);

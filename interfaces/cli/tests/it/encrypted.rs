@@ -48,6 +48,6 @@ resources:
     assert!(listed.stdout.contains("shop"), "{}", listed.stderr);
     let empty = run(Some(""), &["stack", "list"]);
     assert!(empty.stderr.contains("is empty"), "{}", empty.stderr);
-    let down = run(Some(KEY), &["down", "shop"]);
-    assert_eq!(down.code, 0, "{}", down.stderr);
+    let deleted = run(Some(KEY), &["stack", "delete", "shop", "--wait"]);
+    assert_eq!(deleted.code, 0, "{}", deleted.stderr);
 }

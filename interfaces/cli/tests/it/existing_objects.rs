@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use anneal_test_support::{Observation as _, TEST_TIMEOUT, eventually};
+
 use crate::program::anneal_in;
 
 /// Writes a template whose command creates and deletes a directory. `read` is an additional
@@ -41,8 +43,8 @@ fn unmanaged_object_survives_failed_create_and_stack_deletion() {
         assert!(up.stderr.contains(expected), "{}", up.stderr);
         let shown = anneal_in(dir, &["resource", "show", name, "orders"]);
         assert!(shown.stdout.contains(expected), "{}", shown.stdout);
-        let down = anneal_in(dir, &["down", name]);
-        assert_eq!(down.code, 0, "{}{}", down.stdout, down.stderr);
+        let deleted = anneal_in(dir, &["stack", "delete", name, "--wait"]);
+        assert_eq!(deleted.code, 0, "{}{}", deleted.stdout, deleted.stderr);
         assert_eq!(
             fs::read_to_string(&rows).expect("the path exists"),
             "three years"
@@ -70,7 +72,7 @@ resources:
     };
     run(&["up", "-f", "shop.yaml"], 0);
     fs::write(dir.join("orders/rows"), "three years").expect("the file can be written");
-    let output = run(&["down", "shop"], 3);
+    let output = run(&["stack", "delete", "shop", "--wait"], 3);
     let hint = "anneal resource resolve shop orders --absent";
     assert!(output.contains(hint), "{output}");
     let arguments: Vec<&str> = hint.split(' ').skip(1).collect();
@@ -116,12 +118,11 @@ resources:
     run("up shop.yaml", 0);
     fs::remove_dir_all(dir.join(".anneal")).expect("the cluster's data");
     assert_refused("up shop.yaml");
-    assert_refused("stack create shop -f shop.yaml");
 
     // The stack now exists, and `--adopt` changes no definition.
     run("up shop.yaml", 3);
     assert_refused("apply shop.yaml --yes");
-    assert_refused("stack update shop -f shop.yaml");
+    assert_refused("up shop.yaml");
     assert_eq!(runs(), 1);
     assert!(!run("plan shop.yaml --adopt --import blind=1", 0).contains("blind may already"));
     assert!(run("plan shop.yaml --adopt --out saved", 0).contains("blind may already"));
@@ -202,8 +203,8 @@ resources:
     let up = run(&["up", "-f", "shop.yaml"]);
     assert_eq!(up.code, 3, "{}{}", up.stdout, up.stderr);
     assert!(up.stderr.contains("--adopt"), "{}", up.stderr);
-    let down = run(&["down", "shop"]);
-    assert_eq!(down.code, 0, "{}{}", down.stdout, down.stderr);
+    let deleted = run(&["stack", "delete", "shop", "--wait"]);
+    assert_eq!(deleted.code, 0, "{}{}", deleted.stdout, deleted.stderr);
     assert!(dir.join("orders/rows").exists());
 
     let preview = run(&["up", "-f", "shop.yaml", "--adopt", "--preview"]);
@@ -224,19 +225,28 @@ resources:
     assert!(dir.join("queue").exists());
     // Three clusters have started the process in turn: the original cluster whose state was lost,
     // an intermediate cluster, and the current cluster. Only the last process may still be running.
-    let pids = fs::read_to_string(dir.join("pids")).expect("the PID file exists");
     let is_running = |pid: &str| Path::new("/proc").join(pid).exists();
-    let running: Vec<bool> = pids.lines().map(is_running).collect();
-    assert_eq!(running, [false, false, true], "{pids}");
+    let pids = eventually("only the last process runs", TEST_TIMEOUT, || {
+        let pids = fs::read_to_string(dir.join("pids")).expect("the PID file exists");
+        let running: Vec<bool> = pids.lines().map(is_running).collect();
+        if running == [false, false, true] {
+            Ok(pids)
+        } else {
+            Err(format!("{pids:?}: {running:?}"))
+        }
+    });
 
     fs::remove_file(dir.join("orders/rows")).expect("the path exists");
-    let down = run(&["down", "shop"]);
-    assert_eq!(down.code, 0, "{}{}", down.stdout, down.stderr);
+    let deleted = run(&["stack", "delete", "shop", "--wait"]);
+    assert_eq!(deleted.code, 0, "{}{}", deleted.stdout, deleted.stderr);
     assert!(
         !dir.join("notes").exists(),
         "the new cluster owns the adopted file"
     );
-    assert!(!dir.join("queue").exists() && !pids.lines().any(is_running));
+    assert!(!dir.join("queue").exists());
+    eventually("the last process is reaped", TEST_TIMEOUT, || {
+        (!pids.lines().any(is_running)).into_result()
+    });
 }
 
 #[test]
@@ -268,7 +278,7 @@ resources:
     ] {
         assert!(first.stderr.contains(expected), "{}", first.stderr);
     }
-    let down = anneal_in(dir, &["down", "shop"]);
-    assert_eq!(down.code, 0, "{}{}", down.stdout, down.stderr);
+    let deleted = anneal_in(dir, &["stack", "delete", "shop", "--wait"]);
+    assert_eq!(deleted.code, 0, "{}{}", deleted.stdout, deleted.stderr);
     assert_eq!(fs::read_to_string(&name).expect("the path exists"), "own");
 }

@@ -2,8 +2,10 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::Path;
+
+use anneal_test_support::free_port;
 
 use crate::canned::CannedCluster;
 use crate::program::{CliOutput, LOCAL_MEMBER_NOTE, anneal, anneal_in, command};
@@ -65,13 +67,13 @@ fn positional_template_is_accepted_and_missing_parameters_are_reported() {
 
     let region = ["-p", "region=north"];
     let preview = run(
-        &[&["up", "shop.yaml", "--dry-run"], &region[..]].concat(),
+        &[&["up", "shop.yaml", "--preview"], &region[..]].concat(),
         0,
     );
     assert!(preview.stdout.contains("1 to add"), "{}", preview.stdout);
     run(&[&["up", "shop.yaml"], &region[..]].concat(), 0);
     run(&["stack", "show", "shop"], 0);
-    run(&["down", "shop.yaml"], 0);
+    run(&["destroy", "shop.yaml", "--yes"], 0);
     run(&["stack", "show", "shop"], 1);
 }
 
@@ -105,8 +107,8 @@ outputs: {{ made_of: {{ value: {word} }} }}
         ("other", "other"),
         ("shop", "anneal"),
     ] {
-        let source = run(&["stack", "outputs", stack, "made_of"]);
-        assert_eq!(source.trim_end(), template, "{stack}");
+        let source = run(&["output", "--stack", stack, "made_of", "--raw"]);
+        assert_eq!(source, template, "{stack}");
     }
 }
 
@@ -173,7 +175,7 @@ kill $member; wait $member";
 }
 
 #[test]
-fn down_on_remote_cluster_deletes_only_current_directory_stack() {
+fn destroy_on_remote_cluster_deletes_only_current_directory_stack() {
     let cluster = CannedCluster::start();
     let directory = tempfile::tempdir().expect("a directory");
     let endpoint = cluster.endpoint();
@@ -184,9 +186,9 @@ fn down_on_remote_cluster_deletes_only_current_directory_stack() {
         let dir = directory.path().join(folder);
         fs::create_dir(&dir).expect("a directory");
         fs::write(dir.join("anneal.yaml"), STACK).expect("a template");
-        let down = anneal_in(&dir, &["--endpoints", &endpoint, "down"]);
-        let output = format!("{}{}", down.stdout, down.stderr);
-        assert_eq!(down.code, code, "{output}");
+        let result = anneal_in(&dir, &["--endpoints", &endpoint, "destroy", "--yes"]);
+        let output = format!("{}{}", result.stdout, result.stderr);
+        assert_eq!(result.code, code, "{output}");
         assert!(output.contains(expected), "{output}");
     }
 }
@@ -196,7 +198,7 @@ struct ExampleGuard<'a>(&'a Path);
 
 impl Drop for ExampleGuard<'_> {
     fn drop(&mut self) {
-        let result = anneal_in(self.0, &["down", "web"]);
+        let result = anneal_in(self.0, &["stack", "delete", "web", "--wait"]);
         assert!(
             result.code == 0 || std::thread::panicking(),
             "{}",
@@ -209,9 +211,7 @@ impl Drop for ExampleGuard<'_> {
 fn web_example_serves_its_page() {
     let directory = tempfile::tempdir().expect("a directory");
     let dir = directory.path();
-    let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let port = free.local_addr().expect("an address").port();
-    drop(free);
+    let port = free_port();
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/web.yaml");
     let root_parameter = format!("root={}", dir.join("world").display());
     let port_parameter = format!("port={port}");

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 
 use crate::program::{CliOutput, anneal_in, command};
-use anneal_test_support::wait_for_path;
+use anneal_test_support::{TEST_TIMEOUT, eventually, wait_for_path};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -80,18 +80,7 @@ fn up_reports_being_superseded_by_newer_revision() {
         ];
         let anna = start(dir, &up);
         wait_for_path(&dir.join("begun"));
-        run_as_second_user(
-            dir,
-            &[
-                "stack",
-                "update",
-                "shop",
-                "-f",
-                "shop.yaml",
-                "-p",
-                "who=ben",
-            ],
-        );
+        run_as_second_user(dir, &["stack", "patch", "shop", "-p", "who=ben"]);
         fs::write(dir.join("go"), "").expect("the gate opens");
         let anna = wait_for_output(anna);
         assert_eq!(anna.code, 5, "{}{}", anna.stdout, anna.stderr);
@@ -109,18 +98,7 @@ fn identical_update_by_another_user_does_not_supersede() {
     let dir = directory.path();
     let anna = start(dir, &["up", "-f", "shop.yaml", "-p", "who=anna"]);
     wait_for_path(&dir.join("begun"));
-    run_as_second_user(
-        dir,
-        &[
-            "stack",
-            "update",
-            "shop",
-            "-f",
-            "shop.yaml",
-            "-p",
-            "who=anna",
-        ],
-    );
+    run_as_second_user(dir, &["stack", "patch", "shop", "-p", "who=anna"]);
     fs::write(dir.join("go"), "").expect("the gate opens");
     let anna = wait_for_output(anna);
     assert_eq!(anna.code, 0, "{}{}", anna.stdout, anna.stderr);
@@ -182,19 +160,23 @@ fn non_interactive_progress_periodically_lists_running_actions() {
     let directory = directory(GATED);
     let dir = directory.path();
     let up = ["up", "-f", "shop.yaml", "-p", "who=anna"];
-    let interval_flags = ["--progress-interval", "600ms"];
-    let mut child = start(dir, &[&up[..], &interval_flags].concat());
-    let mut lines = std::io::BufRead::lines(std::io::BufReader::new(
-        child.stdout.take().expect("a pipe"),
-    ));
-    let line = lines.find_map(|line| {
-        let line = line.expect("text");
-        line.contains("running: gate (create, ").then_some(line)
+    let log = dir.join("stdout");
+    let child = command()
+        .current_dir(dir)
+        .args(up)
+        .args(["--progress-interval", "600ms"])
+        .stdout(fs::File::create(&log).expect("a file"))
+        .spawn()
+        .expect("the binary starts");
+    // The first lines may be printed before `live` has settled.
+    let is_expected = |line: &str| {
+        line.starts_with("1 of 2 settled; ") && line.contains("running: gate (create, ")
+    };
+    eventually("the running action is listed", TEST_TIMEOUT, || {
+        let output = fs::read_to_string(&log).expect("text");
+        output.lines().any(is_expected).then_some(()).ok_or(output)
     });
-    let line = line.expect("progress is printed before the command exits");
-    assert!(line.starts_with("1 of 2 settled; "), "{line}");
     fs::write(dir.join("go"), "").expect("the gate opens");
-    lines.for_each(drop);
     assert_eq!(wait_for_output(child).code, 0);
 }
 
@@ -257,7 +239,10 @@ resources:
     let interval_flags = ["--progress-interval", "200ms"];
     let restart = [&restart[..], &interval_flags].concat();
     run_until_stderr_contains(dir, &restart, "restarting daemon (");
-    assert_eq!(anneal_in(dir, &["down", "shop"]).code, 0);
+    assert_eq!(
+        anneal_in(dir, &["stack", "delete", "shop", "--wait"]).code,
+        0
+    );
 }
 
 #[test]
@@ -303,25 +288,20 @@ fn hints_never_undo_the_requested_operation() {
     };
     let resume = "anneal stack resume shop --wait";
     assert_hint(&["stack", "pause", "shop"], resume);
-    let update = [
-        "stack",
-        "update",
-        "shop",
-        "-f",
-        "shop.yaml",
-        "-p",
-        "who=ben",
-    ];
-    assert_hint(&update, resume);
+    assert_hint(&["stack", "patch", "shop", "-p", "who=ben"], resume);
     let resumed = anneal_in(dir, &["stack", "resume", "shop", "--wait"]);
     assert_eq!(resumed.code, 0, "{}", resumed.stderr);
     let live = fs::read_to_string(dir.join("live"));
     assert_eq!(live.expect("the path exists"), "ben");
 
     assert_hint(&["stack", "delete", "shop"], "anneal destroy shop");
-    let down = anneal_in(dir, &["down", "shop"]);
-    assert_eq!(down.code, 0, "{}{}", down.stdout, down.stderr);
-    assert!(down.stdout.contains("deleted: gate"), "{}", down.stdout);
+    let deleted = anneal_in(dir, &["destroy", "shop", "--yes"]);
+    assert_eq!(deleted.code, 0, "{}{}", deleted.stdout, deleted.stderr);
+    assert!(
+        deleted.stdout.contains("deleted: gate"),
+        "{}",
+        deleted.stdout
+    );
     assert!(!dir.join("live").exists());
 }
 
@@ -335,7 +315,10 @@ fn pending_work_does_not_run_before_next_change() {
     fs::remove_file(dir.join("begun")).expect("the marker file exists");
     assert_eq!(anneal_in(dir, &["stack", "delete", "shop"]).code, 0);
 
-    assert_eq!(anneal_in(dir, &["down", "another"]).code, 1);
+    assert_eq!(
+        anneal_in(dir, &["stack", "delete", "another", "--wait"]).code,
+        1
+    );
     assert!(dir.join("live").exists());
     let again = anneal_in(dir, &up);
     assert_eq!(again.code, 0, "{}{}", again.stdout, again.stderr);
@@ -396,7 +379,7 @@ resources:
     // The output must include `v created`, even though `v` may be created by the same log entry
     // that commits the change.
     let up = ["f created", "shop revised", "v created"];
-    let down = ["f deleted", "shop deleting", "shop revised", "v deleted"];
+    let deletion = ["f deleted", "shop deleting", "shop revised", "v deleted"];
     // Repeat to catch a race: in about half of the runs, the deletion used to finish before the
     // watch started.
     for round in 0..8 {
@@ -406,7 +389,11 @@ resources:
                 up.as_slice(),
                 "2 created: f, v",
             ),
-            (&["down", "shop"], &down, "2 deleted: f, v"),
+            (
+                &["stack", "delete", "shop", "--wait"],
+                &deletion,
+                "2 deleted: f, v",
+            ),
         ] {
             let result = anneal_in(dir, arguments);
             assert_eq!(result.code, 0, "{}{}", result.stdout, result.stderr);
@@ -417,7 +404,7 @@ resources:
         }
     }
     json(dir, &["up", "-f", "shop.yaml"]);
-    let deleted = json(dir, &["down", "shop"]);
+    let deleted = json(dir, &["stack", "delete", "shop", "--wait"]);
     assert_eq!(
         (&deleted["status"], &deleted["revision"]),
         (&"deleted".into(), &2.into())
@@ -432,19 +419,10 @@ fn pending_output_prints_no_warning_in_json_mode() {
     let dir = directory.path();
     let anna = start(dir, &["up", "-f", "shop.yaml", "-p", "who=anna"]);
     wait_for_path(&dir.join("begun"));
-    let update = [
-        "stack",
-        "update",
-        "shop",
-        "-f",
-        "shop.yaml",
-        "-p",
-        "who=ben",
-    ];
-    let gate = fs::read_to_string(dir.join("shop.yaml")).expect("a template");
-    let gate = gate.replace("get_attr: [live, path]", "get_attr: [gate, output]");
-    fs::write(dir.join("shop.yaml"), gate).expect("a template");
-    let update = run_as_second_user(dir, &[&update[..], &["-o", "json"]].concat());
+    let patch = "outputs: { o: { value: { get_attr: [gate, output] } } }";
+    fs::write(dir.join("patch.yaml"), patch).expect("a patch document");
+    let update = ["stack", "patch", "shop", "-f", "patch.yaml", "-o", "json"];
+    let update = run_as_second_user(dir, &update);
     let stack: Value = serde_json::from_str(&update.stdout).expect("one object");
     assert_eq!(stack["outputs"]["o"], Value::Null, "{stack}");
     assert!(stack["output_errors"]["o"].is_string(), "{stack}");
@@ -472,7 +450,6 @@ outputs:
     for arguments in [
         ["up", "-f", "shop.yaml"].as_slice(),
         &["stack", "show", "shop"],
-        &["stack", "outputs", "shop"],
     ] {
         let result = anneal_in(dir, &[arguments, &["-o", "json"]].concat());
         assert_eq!(result.code, 0, "{}", result.stderr);
@@ -484,16 +461,12 @@ outputs:
         let has_fake_error_line = result.stderr.lines().any(|line| line.starts_with("error"));
         assert!(!has_fake_error_line, "{}", result.stderr);
         let response: Value = serde_json::from_str(&result.stdout).expect("one object");
-        let Some(outputs) = response.get("outputs") else {
-            let expected = serde_json::json!({ "good": ["a"], "url": null, MISLEADING_NAME: null });
-            assert_eq!(response, expected);
-            continue;
-        };
-        assert_eq!(outputs["url"], Value::Null);
+        let expected = serde_json::json!({ "good": ["a"], "url": null, MISLEADING_NAME: null });
+        assert_eq!(response["outputs"], expected);
         let errors = response["output_errors"].as_object().expect("an object");
         assert_eq!(errors.keys().collect::<Vec<_>>(), [MISLEADING_NAME, "url"]);
     }
-    let single = anneal_in(dir, &["stack", "outputs", "shop", "url"]);
+    let single = anneal_in(dir, &["output", "shop", "url"]);
     assert_eq!(single.code, 1, "{}", single.stdout);
     assert!(
         single.stderr.contains("output url has no value: "),

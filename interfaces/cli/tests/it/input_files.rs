@@ -48,7 +48,7 @@ outputs: {{ digest: {{ value: {{ get_attr: [logo, digest] }} }} }}
     }
     let again = run_isolated(dir, &["up", "site.yaml"]);
     assert!(again.stdout.contains("No changes. "), "{}", again.stdout);
-    assert_success(&run_isolated(dir, &["down", "site.yaml"]));
+    assert_success(&run_isolated(dir, &["destroy", "site.yaml", "--yes"]));
     assert!(!dir.join("made.png").exists());
 }
 

@@ -26,8 +26,8 @@ fn blocked_resource_reports_missing_label() {
         serde_json::json!(["zone=a", "disk=ssd"])
     );
 
-    let created = member.run_client(&["stack", "create", "s", "-f", &template]);
-    assert_eq!(created.code, 0, "{}", created.stderr);
+    let created = member.run_client(&["up", &template]);
+    assert_eq!(created.code, 3, "{}", created.stderr);
     for arguments in [
         ["resource", "explain", "s", "disk"].as_slice(),
         &["resource", "show", "s", "disk"],

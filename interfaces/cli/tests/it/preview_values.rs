@@ -111,7 +111,7 @@ resources:
     run(dir, &["resource", "restart", "shop", "web"]);
     let plan = anneal_in(dir, &["plan", "shop.yaml"]).stdout;
     let check = anneal_in(dir, &["stack", "check", "shop"]).stdout;
-    run(dir, &["down", "shop"]);
+    run(dir, &["stack", "delete", "shop", "--wait"]);
     assert!(plan.contains("The stack matches the template"), "{plan}");
     assert!(check.contains(" 0 drifted"), "{check}");
 }
@@ -144,7 +144,6 @@ fn hidden_values_appear_in_no_output() {
     let dir = directory.path();
     for arguments in [
         &["stack", "show", "shop"][..],
-        &["stack", "outputs", "shop"],
         &["stack", "resources", "shop"],
         &["stack", "events", "shop"],
         &["stack", "graph", "shop"],
@@ -157,8 +156,10 @@ fn hidden_values_appear_in_no_output() {
         run(dir, arguments);
         run(dir, &[arguments, &["-o", "json"]].concat());
     }
-    let show_secrets = ["stack", "outputs", "shop", "password", "--show-secrets"];
-    assert!(anneal_in(dir, &show_secrets).stdout.contains("swordfish"));
+    // As in Terraform, `output` masks secrets only in the table of all outputs.
+    run(dir, &["output", "shop"]);
+    let named = ["output", "shop", "password"];
+    assert!(anneal_in(dir, &named).stdout.contains("swordfish"));
 }
 
 #[test]

@@ -199,16 +199,16 @@ fn check_fails_if_a_resource_cannot_be_read() {
     );
 }
 
-/// Writes a template that consists of `before` and an additional external file resource.
-fn add_external_file(dir: &Path, before: &str) {
+/// Writes the document `name`, which consists of `before` and an external file resource.
+fn add_external_file(dir: &Path, name: &str, before: &str) {
     let external = "  theirs: { type: Anneal::File, external_id: HOME/theirs, properties: { path: HOME/theirs, content: x } }\n";
     fs::write(dir.join("theirs"), "x").expect("the unmanaged file can be written");
     let text = format!("{before}{external}").replace("HOME", &dir.display().to_string());
-    fs::write(dir.join("shop.yaml"), text).expect("a template");
+    fs::write(dir.join(name), text).expect("a document");
 }
 
 #[test]
-fn no_look_skips_refresh_even_with_external_resources() {
+fn no_refresh_skips_refresh_even_with_external_resources() {
     let directory = tempfile::tempdir().expect("a directory");
     let dir = directory.path();
     let text = STACK.replace("HOME", &dir.display().to_string());
@@ -216,8 +216,8 @@ fn no_look_skips_refresh_even_with_external_resources() {
     let up = anneal_in(dir, &["up", "-f", "shop.yaml"]);
     assert_eq!(up.code, 0, "{}{}", up.stdout, up.stderr);
     fs::write(dir.join("note"), "manual edit").expect("the file can be written");
-    add_external_file(dir, STACK);
-    let up = anneal_in(dir, &["up", "-f", "shop.yaml", "--no-look"]);
+    add_external_file(dir, "shop.yaml", STACK);
+    let up = anneal_in(dir, &["up", "-f", "shop.yaml", "--no-refresh"]);
     assert_eq!(up.code, 0, "{}{}", up.stdout, up.stderr);
     // A background drift check may still be running when the command ends.
     let is_expected = |line: &str| line.starts_with("waiting for running actions");
@@ -231,14 +231,14 @@ fn drift_found_by_final_refresh_is_followed_to_completion() {
     for (is_repairable, code, expected) in [(true, 0, "1 created: database"), (false, 3, "")] {
         let directory = create_database_stack("true");
         let dir = directory.path();
-        let text = fs::read_to_string(dir.join("shop.yaml")).expect("a template");
         let marker = dir.join("made");
         fs::remove_file(&marker).expect("the path exists");
         if !is_repairable {
             symlink(dir.join("nowhere/made"), &marker).expect("the symlink can be created");
         }
-        add_external_file(dir, &text);
-        let update = ["stack", "update", "shop", "-f", "shop.yaml", "--wait"];
+        // Unlike `up`, a patch refreshes nothing before it waits.
+        add_external_file(dir, "patch.yaml", "resources:\n");
+        let update = ["stack", "patch", "shop", "-f", "patch.yaml", "--wait"];
         let update = anneal_in(dir, &update);
         assert_eq!(update.code, code, "{}{}", update.stdout, update.stderr);
         let reports_missing = update.stderr.contains("database no longer exists");

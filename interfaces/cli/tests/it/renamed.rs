@@ -78,7 +78,7 @@ fn renamed_directory_and_file_keep_their_objects() {
     let conf = fs::read_to_string(dir.join("orders/conf"));
     assert_eq!(conf.expect("the file still exists"), "another text");
     fs::remove_file(dir.join("orders/rows")).expect("the unmanaged file can be removed");
-    run(&["down", "shop"]);
+    run(&["stack", "delete", "shop", "--wait"]);
 }
 
 #[test]

@@ -37,9 +37,10 @@ fn superseded_command_finishes_unless_interruptible() {
     let template = dir.join("shop.yaml").display().to_string();
     fs::write(&template, text).expect("a template");
     let member = Member::start(dir, &[]);
-    let declare = |verb: &str, who: &str| {
-        let result = member.run_client(&["stack", verb, "shop", "-f", &template, "-p", who]);
-        assert_eq!(result.code, 0, "{}", result.stderr);
+    // The commands are blocked, so `up` commits the change and times out.
+    let declare = |who: &str| {
+        let result = member.run_client(&["up", &template, "-p", who, "--no-refresh", "--wait=0"]);
+        assert_eq!(result.code, 4, "{}", result.stderr);
     };
     let text = |name: &str| fs::read_to_string(dir.join(name)).unwrap_or_default();
     let wait_for_pid = |name: &str| {
@@ -50,10 +51,10 @@ fn superseded_command_finishes_unless_interruptible() {
     };
     let is_running = |pid: &str| Path::new("/proc").join(pid).exists();
 
-    declare("create", "who=anna");
+    declare("who=anna");
     let (uninterruptible, interruptible) =
         (wait_for_pid("patient-anna"), wait_for_pid("brief-anna"));
-    declare("update", "who=ben");
+    declare("who=ben");
     eventually("the superseded command is cancelled", TEST_TIMEOUT, || {
         (!is_running(&interruptible)).into_result()
     });

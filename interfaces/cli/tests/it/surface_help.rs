@@ -3,7 +3,7 @@
 //!
 //! Run `BLESS=1 make test CRATE=cli ONLY=surface_help::` to update the golden file.
 
-use crate::program::commands::{HIDDEN, HIDDEN_FLAGS, help, subcommands, tree};
+use crate::program::commands::{HIDDEN_FLAGS, help, subcommands, tree};
 use crate::program::{anneal, compare_with_golden};
 
 /// Formats a block as `tests/released/` records it.
@@ -15,11 +15,7 @@ fn block(arguments: &str, help: &str) -> String {
 #[test]
 fn help_matches_golden_file() {
     let mut text = String::new();
-    for (command, help) in [""].into_iter().chain(HIDDEN).flat_map(tree) {
-        let prose = Vec::from_iter(help.split_whitespace()).join(" ");
-        for hidden in HIDDEN.into_iter().filter(|hidden| *hidden != command) {
-            assert!(!prose.contains(&format!("`anneal {hidden}")), "{help}");
-        }
+    for (command, help) in tree("") {
         text += &block(&format!("{command} --help"), &help);
     }
     compare_with_golden("help.txt", &text);
@@ -55,17 +51,17 @@ fn short_help_fits_on_one_screen() {
 
 /// Checks the subcommands against a hand-written list. Other tests would miss a removed subcommand:
 /// the golden file can simply be regenerated, and the `released` tests know only the subcommands of
-/// earlier releases.
+/// the last release.
 #[test]
 fn all_expected_subcommands_exist() {
     for (group, expected) in [
         (
             None,
-            "plan apply destroy review output serve config validate init console stack resource cluster ui engine provider heat namespace secret webhook token login logout whoami tls completion version",
+            "plan apply destroy review output up serve config validate init console stack resource cluster ui engine provider heat namespace secret webhook token login logout whoami tls completion version",
         ),
         (
             Some("stack"),
-            "patch adopt export abandon check approve resolve list show resources events history watch \
+            "patch adopt export delete abandon check approve resolve list show resources events history watch \
              graph explain pause resume suspend cancel signal rollback snapshot",
         ),
         (Some("heat"), "import export"),

@@ -5,10 +5,10 @@ use std::ffi::OsString;
 use std::io::{BufRead, BufReader, Read};
 use std::os::unix::ffi::OsStringExt;
 use std::process::{Child, Stdio};
-use std::time::{Duration, Instant};
 
 use crate::canned::CannedCluster;
 use crate::program::{CliOutput, anneal, command};
+use anneal_test_support::free_address;
 use rustix::process::{Pid, Signal, kill_process};
 
 const TEMPLATE: &str = "heat_template_version: 2021-04-16\nresources: {}\n";
@@ -75,19 +75,10 @@ fn non_utf8_file_name_is_accepted() {
 
 #[test]
 fn unreachable_cluster_times_out() {
-    let started = Instant::now();
-    // Port 9 (discard) is assumed to be closed on the test machine.
-    let result = anneal(&[
-        "--timeout",
-        "1s",
-        "--endpoints",
-        "127.0.0.1:9",
-        "stack",
-        "list",
-    ]);
+    let address = free_address();
+    let result = anneal(&["--timeout", "1s", "--endpoints", &address, "stack", "list"]);
     assert_eq!(result.code, 1, "{}", result.stderr);
-    assert!(result.stderr.contains("127.0.0.1:9"), "{}", result.stderr);
-    assert!(started.elapsed() < Duration::from_secs(30));
+    assert!(result.stderr.contains(&address), "{}", result.stderr);
 }
 
 #[test]

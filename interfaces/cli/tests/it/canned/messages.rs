@@ -4,6 +4,21 @@ use anneal_client::v1;
 use prost::Message;
 use tonic::{Code, Status};
 
+/// The provider's error for the resource `server`.
+const PROVIDER_ERROR: &str = "exit code 7\nthe disk of the moon is full";
+
+/// Builds a message with its code and its named arguments.
+pub(crate) fn coded(code: &str, arguments: &[(&str, &str)], text: &str) -> v1::CodedMessage {
+    let arguments = arguments.iter();
+    v1::CodedMessage {
+        code: code.into(),
+        arguments: arguments
+            .map(|&(name, value)| (name.into(), value.into()))
+            .collect(),
+        text: text.into(),
+    }
+}
+
 /// Returns the stack for the scenario that `name` selects, or a `NotFound` status.
 pub(crate) fn stack(name: &str) -> Result<v1::Stack, Status> {
     let counts = |settled, in_flight, failed| v1::Counts {
@@ -13,16 +28,20 @@ pub(crate) fn stack(name: &str) -> Result<v1::Stack, Status> {
         total: settled + in_flight + failed,
         ..Default::default()
     };
-    let (status, reason, counts) = match name {
-        "web" => ("converged", "", counts(3, 0, 0)),
-        "broken" => ("failed", "1 resource has failed", counts(2, 0, 1)),
-        "slow" => ("converging", "", counts(1, 1, 0)),
-        "quiet" => ("paused", "", counts(1, 0, 0)),
-        "gone" => ("deleted", "", counts(0, 0, 0)),
-        "rolled" => ("converged", "", counts(2, 0, 0)),
-        "anew" => ("converging", "", counts(0, 1, 0)),
+    let (status, counts) = match name {
+        "web" => ("converged", counts(3, 0, 0)),
+        "broken" => ("failed", counts(2, 0, 1)),
+        "slow" | "silent" => ("converging", counts(1, 1, 0)),
+        "quiet" => ("paused", counts(1, 0, 0)),
+        "gone" => ("deleted", counts(0, 0, 0)),
+        "rolled" => ("converged", counts(2, 0, 0)),
+        "anew" => ("converging", counts(0, 1, 0)),
         _ => return Err(not_found(name)),
     };
+    let reason = (status == "failed").then(|| {
+        let arguments = [("first", "server"), ("names", "server"), ("more", "0")];
+        coded("resources_failed", &arguments, "failed: server")
+    });
     Ok(v1::Stack {
         name: name.into(),
         namespace: "default".into(),
@@ -39,7 +58,11 @@ pub(crate) fn stack(name: &str) -> Result<v1::Stack, Status> {
             "not_checked"
         }
         .into(),
-        reason: reason.into(),
+        reason: reason
+            .as_ref()
+            .map(|it| it.text.clone())
+            .unwrap_or_default(),
+        reason_details: Vec::from_iter(reason),
         counts: Some(counts),
         outputs: if name == "web" { outputs() } else { Vec::new() },
         options: Some(v1::StackOptions {
@@ -70,11 +93,7 @@ pub(crate) fn held_actions() -> Vec<v1::HeldAction> {
         instance: 7,
         physical_id: format!("/srv/{resource}"),
         action: action.into(),
-        reason: Some(v1::CodedMessage {
-            code: code.into(),
-            text: text.into(),
-            ..Default::default()
-        }),
+        reason: Some(coded(code, &[], text)),
     };
     vec![
         held(
@@ -143,8 +162,12 @@ pub(crate) fn resources() -> Vec<v1::Resource> {
                 instance: 9,
                 physical_id: "/srv/old".into(),
                 observed: "present".into(),
-                reason: "waits for server".into(),
-                ..Default::default()
+                reason: "still required by server".into(),
+                reason_details: vec![coded(
+                    "still_required",
+                    &[("dependent", "server")],
+                    "still required by server",
+                )],
             }],
             instance: 14,
             host: "host-a".into(),
@@ -156,7 +179,11 @@ pub(crate) fn resources() -> Vec<v1::Resource> {
             phase: "failed".into(),
             desired_revision: 3,
             observed: "absent".into(),
-            reason: "exit code 7\nthe disk of the moon is full".into(),
+            reason: format!("failed after 5 attempts: {PROVIDER_ERROR}"),
+            reason_details: vec![
+                coded("failed", &[("attempts", "5")], "failed after 5 attempts"),
+                coded("external", &[("text", PROVIDER_ERROR)], PROVIDER_ERROR),
+            ],
             requires: vec!["page".into()],
             attempts: 5,
             ..Default::default()
@@ -166,29 +193,50 @@ pub(crate) fn resources() -> Vec<v1::Resource> {
 
 /// Returns the events of a stack. The stack `rolled` also has failure and rollback events.
 pub(crate) fn events(stack: &str) -> Vec<v1::Event> {
-    let event = |index, resource: &str, kind: &str, text: &str| v1::Event {
+    if stack == "silent" {
+        return Vec::new();
+    }
+    let event = |index, resource: &str, kind: &str, message: v1::CodedMessage| v1::Event {
         index,
         time_ms: 1_700_000_000_000 + index,
         namespace: "default".into(),
         stack: stack.into(),
         resource: resource.into(),
         kind: kind.into(),
-        text: text.into(),
+        text: message.text,
+        code: message.code,
+        arguments: message.arguments,
         stack_id: 12,
         revision: 3,
         ..Default::default()
     };
     let mut events = vec![
-        event(41, "", "revised", "revision 3"),
-        event(43, "page", "created", ""),
+        event(
+            41,
+            "",
+            "revised",
+            coded("revised", &[("revision", "3")], "revision 3"),
+        ),
+        event(43, "page", "created", coded("applied", &[], "done")),
     ];
     if stack == "rolled" {
-        events.push(event(44, "server", "failed", "exit code 7"));
-        events.push(event(44, "", "halted", "resource server failed"));
+        let error = coded("external", &[("text", "exit code 7")], "exit code 7");
+        let halt = coded(
+            "stopped_by_failure",
+            &[("resource", "server")],
+            "resource server failed",
+        );
+        let rollback = coded(
+            "rolled_back",
+            &[("revision", "4"), ("target", "2")],
+            "revision 4: rollback to revision 2",
+        );
+        events.push(event(44, "server", "failed", error));
+        events.push(event(44, "", "halted", halt));
         events.push(v1::Event {
             revision: 4,
             back_to: 2,
-            ..event(45, "", "revised", "revision 4: back to revision 2")
+            ..event(45, "", "revised", rollback)
         });
     }
     for (sequence, event) in (0..).zip(&mut events) {
@@ -208,6 +256,8 @@ pub(crate) fn deleted_stack_events(stack: &str) -> Vec<v1::Event> {
         },
         v1::Event {
             kind: "instance_deleted".into(),
+            code: "instance_deleted".into(),
+            text: "deleted".into(),
             ..deleted
         },
     ]
@@ -276,6 +326,8 @@ pub(crate) fn problems() -> Vec<v1::Problem> {
         field: "resources.a.type".into(),
         message: "unknown resource type OS::Heat::Nome".into(),
         suggestion: "OS::Heat::None".into(),
+        code: "unknown_resource_type".into(),
+        arguments: [("name".into(), "OS::Heat::Nome".into())].into(),
         ..Default::default()
     }]
 }

@@ -5,6 +5,7 @@
 //! - `web` has converged.
 //! - `broken` has failed.
 //! - `slow` never converges.
+//! - `silent` never converges, and has no events that could race with a timeout.
 //! - `bad` does not compile.
 //! - `rolled` failed and was rolled back.
 //! - `anew` was deleted and then recreated by another user.

@@ -14,8 +14,8 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::messages::{
-    change, deleted_stack_events, error_status, events, held_actions, not_found, outputs, problems,
-    recreated_stack_events, resources, revisions, stack,
+    change, coded, deleted_stack_events, error_status, events, held_actions, not_found, outputs,
+    problems, recreated_stack_events, resources, revisions, stack,
 };
 
 pub(super) type RpcResult<T> = Result<Response<T>, Status>;
@@ -119,6 +119,10 @@ impl Stacks for Canned {
                 delete: 1,
                 take_back: 1,
                 unchanged: 1,
+                has_changes: true,
+                changes:
+                    "2 to add, 1 to change, 2 to destroy. 1 will be replaced, 1 will be reused"
+                        .into(),
                 warnings: Vec::new(),
                 ..Default::default()
             }),
@@ -140,6 +144,34 @@ impl Stacks for Canned {
         Ok(Response::new(v1::ValidateReply {
             problems: problems(),
         }))
+    }
+
+    async fn find_stored_files(
+        &self,
+        _: Request<v1::FindStoredFilesRequest>,
+    ) -> RpcResult<v1::FindStoredFilesReply> {
+        Err(Status::unimplemented("the fake cluster has no .tf stacks"))
+    }
+
+    async fn generated_files(
+        &self,
+        _: Request<v1::GeneratedFilesRequest>,
+    ) -> RpcResult<v1::GeneratedFilesReply> {
+        Err(Status::unimplemented("the fake cluster has no .tf stacks"))
+    }
+
+    async fn provider_logs(
+        &self,
+        _: Request<v1::ProviderLogsRequest>,
+    ) -> RpcResult<v1::ProviderLogsReply> {
+        Err(Status::unimplemented("the fake cluster has no .tf stacks"))
+    }
+
+    async fn compare_inputs(
+        &self,
+        _: Request<v1::CompareInputsRequest>,
+    ) -> RpcResult<v1::CompareInputsReply> {
+        Err(Status::unimplemented("the fake cluster has no .tf stacks"))
     }
 
     async fn delete(&self, request: Request<v1::DeleteRequest>) -> RpcResult<v1::ChangeReply> {
@@ -366,6 +398,8 @@ impl Stacks for Canned {
     async fn explain(&self, request: Request<v1::ExplainRequest>) -> RpcResult<v1::ExplainReply> {
         let request = request.into_inner();
         stack(&request.stack.unwrap_or_default().name)?;
+        let arguments = [("dependency", "page"), ("count", "1")];
+        let reason = coded("waiting_for_dependencies", &arguments, "waiting for page");
         Ok(Response::new(v1::ExplainReply {
             status: if request.resource.is_empty() {
                 "converging"
@@ -373,7 +407,11 @@ impl Stacks for Canned {
                 "waiting"
             }
             .into(),
-            reasons: vec!["page is being created by member 2".into()],
+            reasons: vec![reason.text.clone()],
+            reason_details: vec![v1::Reason {
+                messages: vec![reason],
+                ..Default::default()
+            }],
             blockers: vec!["page".into()],
             ..Default::default()
         }))
@@ -443,6 +481,13 @@ impl Resources for Canned {
         Ok(Response::new(v1::CheckReply {
             read: 1,
             ..Default::default()
+        }))
+    }
+
+    async fn check_id(&self, _: Request<v1::CheckIdRequest>) -> RpcResult<v1::CheckIdReply> {
+        Ok(Response::new(v1::CheckIdReply {
+            result: Some(v1::check_id_reply::Result::Found(true)),
+            warnings: Vec::new(),
         }))
     }
 
@@ -573,8 +618,8 @@ fn member_reply(request: v1::MemberVerbRequest) -> RpcResult<v1::MemberVerbReply
     ))
 }
 
-/// Returns three members: a healthy member, a member that runs the first release, and a member that
-/// went down after its state diverged.
+/// Returns the members during a rolling upgrade: one of the previous release, the member that
+/// answers, and one that went down after its state diverged.
 fn releases() -> Vec<v1::MemberRelease> {
     let member = |id, version: &str, newest_level| v1::MemberRelease {
         id,
@@ -582,7 +627,7 @@ fn releases() -> Vec<v1::MemberRelease> {
         reachable: true,
         version: version.into(),
         newest_level,
-        holds_back: newest_level < 2,
+        holds_back: newest_level < 6,
         differs_at: 0,
     };
     let down = v1::MemberRelease {
@@ -590,7 +635,7 @@ fn releases() -> Vec<v1::MemberRelease> {
         differs_at: 512,
         ..member(3, "", 0)
     };
-    vec![member(1, "0.2.0", 2), member(2, "", 0), down]
+    vec![member(1, "0.5.0", 5), member(2, "0.6.0", 6), down]
 }
 
 #[tonic::async_trait]
@@ -633,12 +678,12 @@ impl Cluster for Canned {
             stacks: 2,
             resources: 5,
             in_flight: 1,
-            feature_level: 1,
-            version: "0.1.0".into(),
+            feature_level: 5,
+            version: "0.6.0".into(),
             healthy: true,
             releases: releases(),
             paused: false,
-            restored: None,
+            restored: Some(false),
             alarms: vec![v1::Alarm {
                 member: 2,
                 name: "clock_jumped".into(),
@@ -707,7 +752,7 @@ impl Cluster for Canned {
 
     async fn upgrade(&self, _request: Request<v1::UpgradeRequest>) -> RpcResult<v1::UpgradeReply> {
         Ok(Response::new(v1::UpgradeReply {
-            feature_level: 2,
+            feature_level: 6,
             changed: true,
         }))
     }

@@ -11,7 +11,7 @@ use anneal_template::ProblemCode;
 use anneal_test_support::{Daemon, TEST_TIMEOUT, eventually, isolated_command};
 
 use super::{BINARY, assert_reference_page, stdout_of, table};
-use crate::program::commands::{HIDDEN, HIDDEN_FLAGS, help, tree};
+use crate::program::commands::{HIDDEN_FLAGS, help, tree};
 
 /// Returns the indented lines that follow `heading` in a help text.
 fn help_section<'a>(help: &'a str, heading: &str) -> impl Iterator<Item = &'a str> {
@@ -42,8 +42,7 @@ fn command_section(command: &str, help: &str, global_entries: &[String]) -> Stri
     entries.retain(|entry| command.is_empty() || entry.trim() == "Options:" || !is_global(entry));
     let text = entries.concat();
     let text = text.trim_end().trim_end_matches("Options:").trim_end();
-    let is_nested = command.contains(' ') || HIDDEN.contains(&command);
-    let level = if is_nested { "###" } else { "##" };
+    let level = if command.contains(' ') { "###" } else { "##" };
     format!("\n{level} anneal {command}\n\n```text\n{text}\n```\n")
 }
 
@@ -52,15 +51,12 @@ fn command_reference_is_current() {
     let global_entries = help_entries(&help(""));
     let section =
         |(command, help): (String, String)| command_section(&command, &help, &global_entries);
-    let visible: String = tree("").into_iter().map(section).collect();
-    let hidden: String = HIDDEN.into_iter().flat_map(tree).map(section).collect();
+    let commands: String = tree("").into_iter().map(section).collect();
     let flags = HIDDEN_FLAGS.map(|row| row.map(|cell| format!("`{cell}`")));
     let flags = table(["Command", "Flag", "Use instead"], flags);
     let page = format!(
-        "# Commands\n\nThe options of `anneal` are global: every subcommand accepts them.\n{visible}\n\
-         ## Hidden flags\n\nThese flags still work, but the help does not list them.\n\n{flags}\n\
-         ## Hidden commands\n\nThese commands still work, but the help does not list them. Each names \
-         the command to use instead.\n{hidden}"
+        "# Commands\n\nThe options of `anneal` are global: every subcommand accepts them.\n{commands}\n\
+         ## Hidden flags\n\nThese flags still work, but the help does not list them.\n\n{flags}"
     );
     assert_reference_page("cli.md", &page);
 }

@@ -121,7 +121,7 @@ fn local_member_neither_repairs_nor_resumes_until_the_plan_is_confirmed() {
     project.write("page", "defaced");
     // Leave a replacement of `data` pending. With local state and without `--wait`, the command
     // commits the change but runs no actions.
-    project.run("stack update shop --keep -p folder=new", 0);
+    project.run("stack patch shop -p folder=new", 0);
     let is_untouched = || project.read("page") == "defaced" && !project.has("new");
     project.run("plan --stack shop --detailed-exitcode", 2);
     let check = project.run("stack check shop --report-only", 6);

@@ -74,8 +74,7 @@ fn ambiguous_argument_never_removes_another_stack() {
     assert_contains(&refused.stderr, &["pass ./net", "--stack net"]);
     project.write_template("net.yaml", "\n");
     for (command, code, reason) in [
-        ("down net", 1, "nothing was deleted"),
-        ("down ./net", 1, "needs a stack's name"),
+        ("stack delete ./net", 1, "needs a stack's name"),
         ("stack delete ./net.yaml", 1, "needs a stack's name"),
         ("stack abandon ./net", 1, "needs a stack's name"),
         ("stack pause net.yaml", 1, "not declared by net.yaml"),
@@ -88,7 +87,7 @@ fn ambiguous_argument_never_removes_another_stack() {
         assert_contains(&project.run(command, code).stderr, &[reason]);
     }
     project.run("stack abandon net --wait", 0);
-    for repeated in ["stack abandon net", "stack delete net", "down net"] {
+    for repeated in ["stack abandon net", "stack delete net"] {
         project.run(repeated, 1);
     }
     assert_eq!(name("net"), own);

@@ -3,26 +3,45 @@
 use super::project::{Project, SHOP, assert_contains, member};
 
 #[test]
-fn bare_down_in_a_cluster_asks_on_a_terminal_and_warns_in_a_script() {
-    let (_directory, member) = member();
-    let project = Project::on(&member, SHOP);
-    project.run("up shop.yaml", 0);
-    let (code, screen) = project.terminal("down").answer("no\n");
-    assert_eq!(code, 1, "{screen}");
-    assert_contains(&screen, &["Delete stack shop"]);
-    assert!(project.has("data"));
-    assert_eq!(project.terminal("down").answer("yes\n").0, 0);
-    assert!(!project.has("data"));
-
-    project.run("up shop.yaml", 0);
-    assert_contains(&project.run("down", 0).stderr, &["warning: no stack was"]);
-    assert!(!project.has("data"));
-
-    // With standard error redirected, `down` must warn instead of prompting. A script that captures
-    // the output would otherwise wait forever at a prompt that nobody sees.
-    project.run("up shop.yaml", 0);
-    assert_eq!(project.terminal("down 2>log").finish().0, 0);
-    assert_contains(&project.read("log"), &["warning: no stack was"]);
+fn removed_commands_and_aliases_are_usage_errors_and_change_nothing() {
+    let project = Project::deployed(SHOP);
+    project.write_template("shop.yaml", &SHOP.replace("hello", "edited"));
+    let history = project.json("cluster audit -o json");
+    for arguments in [
+        "down",
+        "down shop",
+        "stack create other -f shop.yaml --wait",
+        "stack update shop -f shop.yaml --wait",
+        "stack preview shop -f shop.yaml",
+        "stack outputs shop",
+        "stack import shop page page",
+        "stack import other --tfstate terraform.tfstate",
+        "review request shop.yaml",
+    ] {
+        let error = project.run(arguments, 2).stderr;
+        assert_contains(&error, &["unrecognized subcommand"]);
+    }
+    // The usage errors of `plan`, `apply` and `destroy` exit with 1, as in Terraform.
+    for (arguments, code) in [
+        ("up -t shop.yaml", 2),
+        ("up --template shop.yaml", 2),
+        ("up shop.yaml --dry-run", 2),
+        ("up shop.yaml --no-look", 2),
+        ("validate -t shop.yaml", 2),
+        ("validate --template shop.yaml", 2),
+        ("plan -t shop.yaml", 1),
+        ("apply --template shop.yaml --yes", 1),
+        ("destroy -t shop.yaml --yes", 1),
+        ("stack rollback shop --to 1 --dry-run", 2),
+        ("namespace set default --dry-run", 2),
+        ("cluster resume --unread", 2),
+    ] {
+        let error = project.run(arguments, code).stderr;
+        assert_contains(&error, &["unexpected argument"]);
+    }
+    assert_eq!(project.json("cluster audit -o json"), history);
+    assert_eq!(project.revision(), 1);
+    assert!(project.has("data") && project.read("page") == "hello");
 }
 
 #[test]

@@ -14,7 +14,7 @@ fn destroy_honours_protection_that_is_not_applied_yet() {
         "destroy --stack shop -f shop.yaml --yes",
         "plan shop.yaml --destroy",
         "destroy shop --yes",
-        "down shop.yaml",
+        "stack delete shop --wait",
     ] {
         let expected = [
             "resource data has `protect: true` in shop.yaml",
@@ -151,7 +151,7 @@ fn template_does_not_select_the_stack_of_another_template_in_its_checkout() {
     assert_eq!(project.revision(), 1);
     assert_eq!(tags(), r#"["blue"]"#);
     project.run("apply --stack shop --tag green --drift report --yes", 0);
-    for command in ["apply", "destroy", "up", "down", "down -f"] {
+    for command in ["apply", "destroy", "up"] {
         let result = project.run(&format!("{command} staging/shop.yaml --yes"), 1);
         assert_contains(&result.stderr, &["stack shop belongs to the template"]);
     }

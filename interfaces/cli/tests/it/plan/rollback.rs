@@ -76,7 +76,7 @@ fn script_replaces_a_stateful_object_without_a_question() {
 fn rollback_without_a_revision_asks_nothing() {
     let project = Project::deployed(SHOP);
     // With local state and without `--wait`, the change stays unfinished.
-    project.run("stack update shop -f shop.yaml -p folder=new", 0);
+    project.run("stack patch shop -p folder=new", 0);
     let (code, screen) = project.terminal("stack rollback shop --wait").finish();
     assert_eq!(code, 0, "{screen}");
     assert!(project.has("data") && !project.has("new"));

@@ -2,19 +2,6 @@
 
 use super::anneal;
 
-/// The commands of earlier releases that still work, but that the help does not list.
-pub(crate) const HIDDEN: [&str; 9] = [
-    "up",
-    "down",
-    "stack create",
-    "stack update",
-    "stack preview",
-    "stack import",
-    "stack delete",
-    "stack outputs",
-    "review request",
-];
-
 /// The flags that still work, but that the help does not list: the command, the flag, and what to
 /// use instead.
 pub(crate) const HIDDEN_FLAGS: [[&str; 3]; 14] = [

@@ -71,12 +71,12 @@ fn interrupted_up_is_explained_by_the_missing_command_not_by_a_drain() {
 fn drained_member_is_still_explained_by_the_drain() {
     let project = Project::in_cluster(FILE);
     project.run("cluster drain 1", 0);
-    project.run("stack create app -f app.yaml", 0);
+    project.run("up app.yaml --wait=0", 4);
     project.wait_for("stack explain app", "anneal cluster undrain");
 }
 
 #[test]
-fn up_and_down_work_while_the_ui_is_running() {
+fn up_and_delete_work_while_the_ui_is_running() {
     let project = Project::local(FILE);
     project.run("up app.yaml", 0);
     let mut ui = start_ui(&project);
@@ -90,18 +90,18 @@ fn up_and_down_work_while_the_ui_is_running() {
         fs::read_to_string(project.path("page")).expect("a file"),
         "two"
     );
-    project.run("down app", 0);
+    project.run("stack delete app --wait", 0);
     assert!(!project.path("page").exists());
 
     // Killing `anneal ui` leaves its `shared` file behind. That file allows other commands to run
-    // changes on the embedded member. `up` does not share its member, so a concurrent `down` must
-    // be rejected despite the stale file.
+    // changes on the embedded member. `up` does not share its member, so a concurrent deletion
+    // must be rejected despite the stale file.
     ui.kill();
     project.write_template(CHAIN);
     let mut up = project.spawn("up app.yaml", "up.log");
     wait_for_path(&project.path("begun"));
     assert_says(
-        &project.run("down app", 1),
+        &project.run("stack delete app --wait", 1),
         &["wait for the other command"],
         &[],
     );
@@ -166,12 +166,15 @@ fn commands_name_the_unfinished_work_of_other_stacks() {
         1,
         "{output}"
     );
-    project.run("stack create third -f other.yaml --namespace team", 0);
+    let template = fs::read_to_string(project.path("other.yaml")).expect("a template");
+    let export = serde_json::json!({ "template": template, "resources": {} });
+    fs::write(project.path("third.json"), export.to_string()).expect("a file");
+    project.run("stack adopt third -f third.json --namespace team", 0);
     let note = [
         "has an unfinished change",
         "stack resume third --namespace team --wait",
     ];
-    assert_says(&project.run("down app", 0), &note, &[]);
+    assert_says(&project.run("stack delete app --wait", 0), &note, &[]);
 }
 
 #[test]

@@ -46,10 +46,14 @@ impl Project {
     }
 
     fn write_template(&self, resources: &str) {
-        let home = self.directory.path().display().to_string();
-        let resources = resources.replace("HOME", &home);
         let template = format!("heat_template_version: 2021-04-16\nresources:\n{resources}");
-        fs::write(self.path("app.yaml"), template).expect("a template");
+        self.write("app.yaml", &template);
+    }
+
+    /// Writes a file, in which `HOME` expands to the project's directory.
+    fn write(&self, name: &str, text: &str) {
+        let home = self.directory.path().display().to_string();
+        fs::write(self.path(name), text.replace("HOME", &home)).expect("a file");
     }
 
     fn path(&self, name: &str) -> PathBuf {

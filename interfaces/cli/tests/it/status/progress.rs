@@ -50,7 +50,7 @@ fn running(project: &Project) -> Vec<String> {
 fn actions_that_are_queued_on_an_engine_are_not_shown_as_running() {
     let project = Project::in_cluster(&chain());
     let release = |step: &str| fs::write(project.path(&format!("{step}.go")), "").expect("a file");
-    project.run("stack create app -f app.yaml", 0);
+    project.run("up app.yaml --wait=0", 4);
     wait_for_path(&project.path("create-a.begun"));
     let assigned = &project.json("engine list")[0]["in_flight"];
     assert_eq!(assigned, 3, "the engine holds the whole chain");

@@ -71,7 +71,7 @@ struct ExampleSite(Project);
 
 impl Drop for ExampleSite {
     fn drop(&mut self) {
-        let _ = self.0.command("down web").output();
+        let _ = self.0.command("stack delete web --wait").output();
     }
 }
 

@@ -10,12 +10,18 @@ const PAGE: &str =
     "  page: { type: Anneal::File, properties: { path: HOME/page, content: one } }\n";
 const RESUME: &str = "anneal stack resume app --wait";
 
+/// Commits a change to the stack `app`. Without `--wait`, the command runs no actions.
+fn commit_patch(project: &Project, patch: &str) {
+    project.write("patch.yaml", patch);
+    project.run("stack patch app -f patch.yaml", 0);
+}
+
 /// Returns a project in which the deletion of `data` is committed, but has not started.
 fn with_pending_deletion() -> Project {
     let project = Project::local(&format!("{DATA}{PAGE}"));
     project.run("up app.yaml", 0);
     project.write_template(PAGE);
-    project.run("stack update app -f app.yaml", 0);
+    commit_patch(&project, "remove: [data]");
     project
 }
 
@@ -53,8 +59,8 @@ fn request_about_one_resource_continues_a_blocked_change_but_no_stopped_deletion
     let user = user
         .replace("data", "check")
         .replace("content: one", "content: two");
-    project.write_template(&format!("{check}{handle}{user}"));
-    project.run("stack update app -f app.yaml", 0);
+    let patch = format!("remove: [data]\nresources:\n{check}{user}");
+    commit_patch(&project, &patch);
     for request in [
         "retry app page",
         "resolve app page --absent",
@@ -79,7 +85,7 @@ fn change_to_one_stack_leaves_the_work_of_another_stack_pending() {
     let expected = ["stack app has an unfinished change", RESUME];
     assert_says(&project.run("up other -f app.yaml", 0), &expected, &[]);
     project.run("stack check other --wait", 0);
-    project.run("down other", 0);
+    project.run("stack delete other --wait", 0);
     assert!(project.path("data").exists());
 }
 
@@ -91,7 +97,7 @@ fn ui_works_only_on_the_stacks_that_are_changed_or_resumed() {
     project.write_template(&PAGE.replace("page", "other"));
     project.run("up other -f app.yaml", 0);
     assert_says(&project.run("stack check app", 0), &[RESUME], &[]);
-    project.run("stack update app -f app.yaml --base-revision 9", 1);
+    project.run("up app.yaml --base-revision 9", 1);
     assert!(project.path("data").exists());
     project.run("stack resume app --wait", 0);
     assert!(!project.path("data").exists());

@@ -2,9 +2,8 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::time::Duration;
 
-use anneal_test_support::eventually;
+use anneal_test_support::{TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use crate::plan::project::{Project, assert_contains};
@@ -87,7 +86,7 @@ resources:
 fn leftover_outlives_every_request_without_a_plan() {
     let project = failed_project(SITE);
     project.write_template("shop.yaml", &SITE.replace("tuoch", "touch"));
-    project.run("stack update shop -f shop.yaml --wait", 3);
+    project.run("up shop.yaml", 3);
     assert!(project.has("site") && !project.has("deletions"));
 }
 
@@ -180,7 +179,7 @@ fn leftover_is_replaced_with_the_corrected_delete_command() {
 fn only_a_plan_destroys_a_leftover_with_the_corrected_delete_command() {
     let project = failed_project(&SITE.replace("rm -r", "rmm -r"));
     project.write_template("shop.yaml", SITE);
-    project.run("down shop.yaml", 3);
+    project.run("stack delete shop --wait", 3);
     assert!(project.has("site"));
     project.run("destroy shop.yaml --yes", 0);
     assert!(!project.has("site"));
@@ -196,7 +195,11 @@ resources:
     properties:
       create: { list_join: [' ', [mkdir, { get_param: dir }]] }
       delete: { list_join: [' ', [rmdri, { get_param: dir }]] }";
-    for (request, exists) in [("destroy --yes", false), ("down", false), ("up", true)] {
+    for (request, exists) in [
+        ("destroy shop.yaml --yes", false),
+        ("stack delete shop --wait", false),
+        ("up shop.yaml -p dir=site", true),
+    ] {
         let project = Project::new(template);
         project.run("up shop.yaml -p dir=site", 0);
         project.run("destroy shop.yaml --yes --wait=1s", 4);
@@ -205,8 +208,7 @@ resources:
             &project.run("plan shop.yaml --destroy", 0).stdout,
             &[EDITED],
         );
-        let inputs = if exists { "-p dir=site" } else { "" };
-        project.run(&format!("{request} shop.yaml {inputs}"), 0);
+        project.run(request, 0);
         assert_eq!(project.has("site"), exists, "{request}");
     }
 }
@@ -290,7 +292,7 @@ fn heat_client_replaces_and_deletes_leftovers() {
     let created = call("POST", "stacks", &request("false"));
     let path = format!("stacks/shop/{}", created["stack"]["id"].as_str().unwrap());
     let until = |status: &str| {
-        eventually(status, Duration::from_secs(60), || {
+        eventually(status, TEST_TIMEOUT, || {
             let stack = call("GET", &path, &json!({}))["stack"].take();
             let is_reached = stack["stack_status"] == status;
             is_reached
