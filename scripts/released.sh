@@ -24,9 +24,7 @@ mkdir -p "$home/target/release"
 source=$(mktemp -d)
 trap 'rm -rf "$source"' EXIT
 git archive "$commit" | tar -x -C "$source"
-# Releases up to 0.2.0 link Debian 12's RocksDB. Elsewhere, they compile a bundled version that lacks
-# an include for GCC 13.
-"$source/scripts/setup.sh" >&2 || export CXXFLAGS="${CXXFLAGS:-} -include cstdint"
+"$source/scripts/setup.sh" >&2
 
 # Use a separate target directory, because Cargo cannot distinguish the packages of two copies of a
 # workspace. Seed the directory with dependencies that are already built.

@@ -2,8 +2,8 @@
 
 Usage: heat_surface.py HOST:PORT
 
-A fact is the status of a route, or the path and JSON type of a field in its response. A later
-release must print every line that an earlier one printed.
+A fact is the status of a route, or the path and JSON type of a field in its response. The current
+build must produce every line that was recorded for the latest release.
 """
 
 import http.client

@@ -1,6 +1,9 @@
 """Print the public API of the Python package, one fact per line.
 
-A later release must print every line that an earlier one printed.
+Usage: python_surface.py [PAGE...]
+
+Given pages of the manual, the script leaves out the fields and methods that they do not mention.
+The current package must print every line that was recorded in that way.
 """
 
 import inspect
@@ -9,12 +12,21 @@ import subprocess
 import sys
 import typing
 from collections.abc import Iterator
+from pathlib import Path
 
 import anneal
 import anneal.testing
 
 INSTANCE_ATTRIBUTE = re.compile(r"^ +self\.(\w+)(?:: [^=\n]+)? = ", re.MULTILINE)
 PUBLIC_DUNDERS = re.compile(r"__(init|call|a?enter|a?exit|await|a?iter|getitem|getattr|len|contains)__")
+DOCUMENTED_NAMES = {name for page in sys.argv[1:] for name in re.findall(r"(?<=[.`])\w+|\w+(?==)", Path(page).read_text())}
+
+
+def is_public(member: str) -> bool:
+    """Return whether the facts should include a field or method."""
+    if member.startswith("_"):
+        return bool(PUBLIC_DUNDERS.fullmatch(member))
+    return not DOCUMENTED_NAMES or member in DOCUMENTED_NAMES
 
 
 def function_facts(name: str, function: object) -> Iterator[str]:
@@ -50,7 +62,7 @@ def class_facts(name: str, cls: type) -> Iterator[str]:
         if base.__module__.startswith("anneal"):
             members |= dict.fromkeys(INSTANCE_ATTRIBUTE.findall(inspect.getsource(base))) | dict(vars(base))
     for member, value in members.items():
-        if member.startswith("_") and not PUBLIC_DUNDERS.fullmatch(member):
+        if not is_public(member):
             continue
         # Users receive instances of the other classes from the library.
         if member == "__init__" and not issubclass(cls, (anneal.AnnealError, anneal.Fail, anneal.Retry, anneal.RetryPolicy, anneal.Flow)):

@@ -1,6 +1,7 @@
-//! Checks that the protocol is backward compatible with every release recorded in
+//! Checks that the protocol is backward compatible with the latest release in
 //! `tests/released/`. Messages, fields and RPCs may be added, but must not be removed, renumbered
-//! or given a different type.
+//! or given a different type. That release passed the same test, so its recording also covers the
+//! messages that earlier releases stored.
 //!
 //! `RECORD=NAME make test CRATE=proto ONLY=released::` records the current protocol in
 //! `tests/released/NAME/`.
@@ -21,36 +22,34 @@ use prost_types::{
 /// File name of a recorded protocol: an encoded `FileDescriptorSet` with its comments stripped.
 const RECORDING_FILE: &str = "messages.binpb";
 
+/// Prefixes of the declarations that were deliberately removed since the latest release. Members
+/// ignored these fields, and their numbers are reserved.
+const REMOVED: [&str; 4] = [
+    "anneal.v1.Configuration.hides_sensitive_output = ",
+    "anneal.v1.Configuration.inherited_variables = ",
+    "anneal.v1.InheritedVariable.",
+    "message anneal.v1.InheritedVariable",
+];
+
 #[test]
-fn protocol_is_compatible_with_recorded_releases() {
+fn protocol_is_compatible_with_the_latest_release() {
     if let Some(release) = std::env::var_os("RECORD") {
         record(&releases().join(release));
     }
     let current = declarations(anneal_proto::DESCRIPTORS);
-    let entries = fs::read_dir(releases()).expect("failed to list the recorded releases");
-    let paths = entries.map(|entry| {
-        entry
-            .expect("failed to read a directory entry")
-            .path()
-            .join(RECORDING_FILE)
-    });
-    let recorded: Vec<PathBuf> = paths.filter(|path| path.exists()).collect();
-    assert!(!recorded.is_empty(), "no recorded release was found");
-    for path in recorded {
-        let released = declarations(&fs::read(&path).expect("failed to read the recording"));
-        assert!(
-            released.len() > 500,
-            "{} has only {} declarations",
-            path.display(),
-            released.len()
-        );
-        let missing: Vec<&String> = released.difference(&current).collect();
-        assert!(
-            missing.is_empty(),
-            "declarations in {} were removed or changed:\n{missing:#?}",
-            path.display()
-        );
-    }
+    let versions = fs::read_to_string(releases().join("versions.txt")).expect("the versions");
+    let commit = versions.split_whitespace().last().expect("a release");
+    let recording = fs::read(releases().join(commit).join(RECORDING_FILE));
+    let released = declarations(&recording.expect("failed to read the recording"));
+    assert!(released.len() > 500, "only {} declarations", released.len());
+    let missing: Vec<&String> = released
+        .difference(&current)
+        .filter(|line| !REMOVED.iter().any(|prefix| line.starts_with(prefix)))
+        .collect();
+    assert!(
+        missing.is_empty(),
+        "declarations were removed or changed:\n{missing:#?}"
+    );
 }
 
 fn releases() -> PathBuf {

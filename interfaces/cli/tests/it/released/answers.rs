@@ -5,11 +5,11 @@ use serde_json::Value;
 
 use crate::program::CliOutput;
 
-/// Contents of `stack.yaml` when the recordings were created.
+/// Contents of `stack.yaml` when the answers were recorded.
 pub(crate) const TEMPLATE: &str =
     "heat_template_version: 2021-04-16\nresources:\n  a: { type: OS::Heat::Nome }\n";
 
-/// The recorded result of a command in an earlier release.
+/// The recorded result of a command in the latest release.
 pub(crate) struct RecordedOutput {
     code: i32,
     /// Standard output as a single JSON document or one document per line. `None` if the output is

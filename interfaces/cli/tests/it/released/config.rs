@@ -1,11 +1,11 @@
-//! Tests that the configuration keys of earlier releases are still accepted, both in files and as
+//! Tests that the configuration keys of the latest release are still accepted, both in files and as
 //! environment variables.
 
 use std::fs;
 
 use serde_json::Value;
 
-use super::releases;
+use super::recording;
 use crate::program::{CliOutput, command};
 
 /// Prefixes of the groups of keys that must be set together.
@@ -28,28 +28,24 @@ fn source_of(key: &str, file: &str, variable: Option<(String, &str)>) -> Result<
 
 #[test]
 fn every_released_configuration_key_is_accepted_in_a_file_and_as_a_variable() {
-    let files = releases().into_iter().map(|it| it.join("config.toml"));
-    let mut checked = 0;
-    for text in files.filter_map(|path| fs::read_to_string(path).ok()) {
-        let lines = text.lines().filter(|line| !line.starts_with('#'));
-        let settings: Vec<(&str, &str)> = lines.filter_map(|it| it.split_once(" = ")).collect();
-        for &(key, value) in &settings {
-            let group = GROUPS.iter().find(|prefix| key.starts_with(**prefix));
-            let is_needed = |other: &str| {
-                [key, "data-dir"].contains(&other) || group.is_some_and(|it| other.starts_with(it))
-            };
-            let needed = settings.iter().filter(|(other, _)| is_needed(other));
-            let file: String = needed
-                .map(|(key, value)| format!("{key} = {value}\n"))
-                .collect();
-            assert_eq!(source_of(key, &file, None).as_deref(), Ok("file"), "{key}");
-            if !value.starts_with(['[', '{']) {
-                let name = format!("ANNEAL_{}", key.replace('-', "_").to_uppercase());
-                let source = source_of(key, &file, Some((name, value.trim_matches('"'))));
-                assert_eq!(source.as_deref(), Ok("environment"), "{key}");
-            }
-            checked += 1;
+    let text = recording("config.toml");
+    let lines = text.lines().filter(|line| !line.starts_with('#'));
+    let settings: Vec<(&str, &str)> = lines.filter_map(|it| it.split_once(" = ")).collect();
+    assert!(settings.len() > 30, "too few keys: {settings:?}");
+    for &(key, value) in &settings {
+        let group = GROUPS.iter().find(|prefix| key.starts_with(**prefix));
+        let is_needed = |other: &str| {
+            [key, "data-dir"].contains(&other) || group.is_some_and(|it| other.starts_with(it))
+        };
+        let needed = settings.iter().filter(|(other, _)| is_needed(other));
+        let file: String = needed
+            .map(|(key, value)| format!("{key} = {value}\n"))
+            .collect();
+        assert_eq!(source_of(key, &file, None).as_deref(), Ok("file"), "{key}");
+        if !value.starts_with(['[', '{']) {
+            let name = format!("ANNEAL_{}", key.replace('-', "_").to_uppercase());
+            let source = source_of(key, &file, Some((name, value.trim_matches('"'))));
+            assert_eq!(source.as_deref(), Ok("environment"), "{key}");
         }
     }
-    assert!(checked > 30, "only {checked} keys are recorded");
 }

@@ -1,5 +1,5 @@
 //! Backward compatibility tests for the Python package and the Heat REST API. Each script in
-//! `tests/released/` describes an API, one fact per line. Every line recorded for an earlier
+//! `tests/released/` describes an API, one fact per line. Every line recorded for the latest
 //! release must still appear in the output.
 
 use std::{
@@ -25,10 +25,9 @@ fn assert_prints_recorded_facts(script: &mut Command, recording: &str) {
     let stdout = String::from_utf8_lossy(&output.stdout);
     let current: HashSet<&str> = stdout.lines().collect();
 
-    let releases = fs::read_dir(released()).expect("the recorded releases");
-    let paths = releases.map(|release| release.expect("an entry").path().join(recording));
-    let recorded: String = paths.flat_map(fs::read_to_string).collect();
-    assert!(!recorded.is_empty(), "no release has a {recording}");
+    let versions = fs::read_to_string(released().join("versions.txt")).expect("the versions");
+    let commit = versions.split_whitespace().last().expect("a release");
+    let recorded = fs::read_to_string(released().join(commit).join(recording)).expect(recording);
     let lost: Vec<&str> = recorded
         .lines()
         .filter(|fact| !current.contains(fact))
