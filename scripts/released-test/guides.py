@@ -9,13 +9,11 @@ import socket
 import tempfile
 import textwrap
 import time
-import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
-from suite import RECORDINGS, Outcome, Result, Suite
+from suite import REPOSITORY, Outcome, Result, Settings, Suite
 from terminal import Terminal
 
 CODE_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
@@ -24,14 +22,11 @@ COMMAND = {
     "console": re.compile(r"^\$ ((?:.*\\\n)*.+)", re.MULTILINE),
     "sh": re.compile(r"^(?!#)((?:.*\\\n)*.+)", re.MULTILINE),
 }
-COMMAND["shell"] = COMMAND["sh"]
 FILE_NAME = re.compile(r"# ([\w/]+\.(?:yaml|tf))\n")
 # The pages print these ports, so a member that already listens there would receive the commands.
 PORTS = (7400, 7401, 7402, 7403, 7480, 7499)
 # The members of the previous page need a moment to exit.
 PORT_TIMEOUT_SECONDS = 10
-
-Settings = dict[str, Any]
 
 
 @dataclass(frozen=True)
@@ -44,8 +39,7 @@ class Step:
     skip_reason: str = ""
 
 
-def suites(tree: Path, binary: Path, python: Path) -> Iterator[Suite]:
-    settings = tomllib.loads((RECORDINGS / "guides.toml").read_text())
+def suites(settings: Settings, tree: Path, binary: Path, python: Path) -> Iterator[Suite]:
     for page in (tree / "docs/getting-started/tutorial.md", *sorted((tree / "docs/guides").glob("*.md"))):
         blocks = [(language, textwrap.dedent(text)) for language, text in CODE_BLOCK.findall(page.read_text())]
         if not any(commands(blocks)):
@@ -53,7 +47,7 @@ def suites(tree: Path, binary: Path, python: Path) -> Iterator[Suite]:
         if (guide := settings["guide"].get(page.stem)) is None:
             raise SystemExit(f"{page.name} has commands: add the page to guides.toml")
         reason = guide.get("skip", "The guide needs root." if guide.get("root") and os.getuid() else "")
-        environment = {"ANNEAL_BINARY": str(binary), "PYTHONPATH": str(tree / "python/src")}
+        environment = {"ANNEAL_BINARY": str(binary), "PYTHONPATH": str(REPOSITORY / "python/src")}
         path = f"{python.parent}:{os.environ['PATH']}"
         runner = functools.partial(run, blocks, guide, settings["common"], environment | {"PATH": path})
         yield Suite(f"guides/{page.stem}", runner, reason)
@@ -148,9 +142,7 @@ def run_steps(terminal: Terminal, planned: Iterator[Step]) -> Iterator[Result]:
         if step.skip_reason:
             yield Result(step.case, Outcome.SKIPPED, step.skip_reason)
         elif (code := terminal.run(step.command)) is None:
-            yield Result(step.case, Outcome.FAILED, "the command did not finish")
-            # A listed difference must not hide that the later commands never ran.
-            yield Result("the rest of the page", Outcome.FAILED, "not run")
+            yield Result(step.case, Outcome.FAILED, "the command did not finish, so the rest of the page was not run")
             return
         elif code != step.exit_code:
             yield Result(step.case, Outcome.FAILED, f"exit code {code} instead of {step.exit_code}")

@@ -9,15 +9,15 @@ from collections.abc import Iterator
 from pathlib import Path
 from xml.etree import ElementTree
 
-from suite import REPOSITORY, Outcome, Result, Suite, kill_group
+from suite import REPOSITORY, Outcome, Result, Settings, Suite, kill_group
 
-# Twice the limit of `test-python.sh`, because a test that fails as listed may first wait for its timeout.
-FILE_TIMEOUT_SECONDS = 1800
+# The limit of `test-python.sh`.
+FILE_TIMEOUT_SECONDS = 900
 # All tests passed, some tests failed, and no test was selected.
 NORMAL_EXIT_CODES = (0, 1, 5)
 
 
-def suites(tree: Path, binary: Path, python: Path) -> Iterator[Suite]:
+def suites(settings: Settings, tree: Path, binary: Path, python: Path) -> Iterator[Suite]:
     # Tests find the package and the guides relative to their own path, so the current package needs its own tree.
     mixed = tree.with_name("mixed")
     for directory in ("python", "docs"):
@@ -25,8 +25,8 @@ def suites(tree: Path, binary: Path, python: Path) -> Iterator[Suite]:
     shutil.rmtree(mixed / "python/src")
     shutil.copytree(REPOSITORY / "python/src", mixed / "python/src")
     for package, root in (("own-package", tree), ("current-package", mixed)):
-        for file in sorted((root / "python/tests").glob("test_*.py")):
-            yield Suite(f"{package}/{file.name}", functools.partial(run, root, file, binary, python))
+        for name in settings["python_tests"]:
+            yield Suite(f"{package}/{name}", functools.partial(run, root, root / "python/tests" / name, binary, python))
 
 
 def run(root: Path, file: Path, binary: Path, python: Path, words: list[str], log: Path) -> list[Result]:

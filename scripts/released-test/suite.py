@@ -8,9 +8,13 @@ import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 RECORDINGS = REPOSITORY / "tests/released"
+
+Settings = dict[str, Any]
+"""A table of `guides.toml`."""
 
 
 class Outcome(enum.Enum):
