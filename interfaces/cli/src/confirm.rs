@@ -100,8 +100,8 @@ fn read_answer(prompt: &str) -> io::Result<String> {
 /// terminals, and the process is in the foreground.
 ///
 /// Checking standard input is not enough. A script may inherit the terminal while capturing the
-/// output or running in the background. Commands that did not prompt in earlier releases must not
-/// block such a script.
+/// output or running in the background. A command whose prompt is optional must not block such a
+/// script.
 pub(crate) fn is_attended() -> bool {
     let is_background = tcgetpgrp(io::stdin()).is_ok_and(|group| group != getpgrp());
     io::stdin().is_terminal() && io::stderr().is_terminal() && !is_background

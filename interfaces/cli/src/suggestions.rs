@@ -236,6 +236,8 @@ fn subcommand_tip(tree: &Command, path: &[OsString], word: &str) -> Option<Strin
     };
     let synonyms = SYNONYMS.iter().find(|verbs| verbs.contains(&word));
     let synonym = synonyms.and_then(|verbs| verbs.iter().find(|verb| names.contains(verb)));
+    // `stack delete` shows no plan and asks nothing, so its synonyms lead to `destroy` instead.
+    let synonym = synonym.filter(|verb| !(path == ["stack"] && **verb == "delete"));
     let is_about_stacks = match path {
         [] => true,
         [group] => STACK_GROUPS.iter().any(|it| group == it),
@@ -337,6 +339,8 @@ mod tests {
             ("stack show --stack web", "as an argument"),
             ("stack apply", "anneal apply"),
             ("create", "anneal apply"),
+            ("stack up", "anneal up"),
+            ("stack rm", "anneal destroy"),
             ("stack ls", "anneal stack list"),
             ("stack lsit", "anneal stack list"),
             ("stacks", "anneal stack"),
@@ -352,7 +356,7 @@ mod tests {
 
     #[test]
     fn unrelated_commands_are_not_suggested() {
-        for arguments in ["upload", "stack up", "engine delete", "tls logs"] {
+        for arguments in ["upload", "stack upload", "engine delete", "tls logs"] {
             assert_eq!(tip_for(arguments), "", "{arguments}");
         }
     }

@@ -56,30 +56,11 @@ pub fn with_sources(ctx: &Context<'_>, error: Error, sources: &Sources) -> Failu
     Failure::Silent(FAILURE)
 }
 
-/// Maximum number of template errors and warnings that a member lists when it rejects a request.
-const MAX_LISTED_PROBLEMS: usize = 100;
-
 /// Returns how many template errors are missing from `error`, because the member truncated the
-/// list.
-///
-/// Current members store the count in the last listed problem. Older members only append "(and N
-/// more)" to the message. The same text could come from the user's template, so the suffix is
-/// parsed only if the list has reached its maximum length.
+/// list. The last listed problem has the count.
 fn unlisted(error: &Error) -> usize {
-    if let Some(last) = error.problems().last().filter(|last| !last.code.is_empty()) {
-        return usize::try_from(last.omitted).unwrap_or(usize::MAX);
-    }
-    // FROZEN: this fallback supports members before 0.2.0, which send no problem codes. Such
-    // members report the number of omitted problems only in the message text.
-    if error.problems().len() < MAX_LISTED_PROBLEMS {
-        return 0;
-    }
-    let message = error.refusal().map_or("", |rejection| &rejection.message);
-    let more = message
-        .strip_suffix(" more)")
-        .and_then(|message| message.rsplit_once(" (and "))
-        .and_then(|(_, more)| more.parse::<usize>().ok());
-    more.map_or(0, |more| (more + 1).saturating_sub(error.problems().len()))
+    let omitted = error.problems().last().map_or(0, |last| last.omitted);
+    usize::try_from(omitted).unwrap_or(usize::MAX)
 }
 
 /// Hint for a cluster whose members respond but have no quorum.
@@ -251,22 +232,20 @@ mod tests {
     }
 
     #[test]
-    fn omitted_error_count_is_parsed_from_rejection() {
-        let rejected = |message: &str, listed: usize| {
+    fn omitted_error_count_is_read_from_the_last_problem() {
+        let rejected = |omitted: u64| {
+            let mut problems = vec![anneal_client::v1::Problem::default(); 2];
+            problems[1].omitted = omitted;
             Error::Invalid(anneal_client::Refusal {
                 code: tonic::Code::InvalidArgument,
                 reason: "invalid_template".into(),
-                message: message.into(),
-                problems: vec![anneal_client::v1::Problem::default(); listed],
+                message: "x.yaml:1:1: does not satisfy allowed_pattern: x (and 149 more)".into(),
+                problems,
                 revision: 0,
             })
         };
-        let many = "x.yaml:1:1: unknown (and 3 more) (and 149 more)";
-        assert_eq!(unlisted(&rejected(many, MAX_LISTED_PROBLEMS)), 50);
-        let all = "x.yaml:1:1: unknown (and 99 more)";
-        assert_eq!(unlisted(&rejected(all, MAX_LISTED_PROBLEMS)), 0);
-        let named = "x.yaml:1:1: does not satisfy allowed_pattern: x (and 149 more)";
-        assert_eq!(unlisted(&rejected(named, 1)), 0);
+        assert_eq!(unlisted(&rejected(50)), 50);
+        assert_eq!(unlisted(&rejected(0)), 0);
     }
 
     #[test]

@@ -118,12 +118,6 @@ pub trait Cluster: Send + Sync {
 
     async fn check_id(&self, request: &v1::CheckIdRequest) -> Result<v1::CheckIdReply, Error>;
 
-    async fn preview_import(
-        &self,
-        resource: &ResourceName,
-        physical_id: &str,
-    ) -> Result<v1::CheckReply, Error>;
-
     async fn resolve(
         &self,
         resource: &ResourceName,

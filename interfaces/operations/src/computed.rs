@@ -1,7 +1,6 @@
 //! The plan that a cluster returns for a template.
 
 use anneal_client::{StackName, v1};
-use anneal_report::classify::has_changes;
 
 /// A plan, as returned by the cluster.
 #[derive(Debug)]
@@ -16,6 +15,6 @@ pub struct ComputedPlan {
 
 impl ComputedPlan {
     pub fn has_changes(&self) -> bool {
-        has_changes(&self.summary)
+        self.summary.has_changes
     }
 }

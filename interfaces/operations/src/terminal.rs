@@ -25,8 +25,8 @@ pub trait Terminal: Sync {
     /// Shows a part of the result. A failure ends the operation, so that nobody approves an unseen plan.
     fn report(&self, report: Report<'_>) -> Outcome;
 
-    /// Returns whether a person can see and answer a question. A command that never asked in earlier
-    /// releases must not block a script.
+    /// Returns whether a person can see and answer a question. A command whose prompt is optional
+    /// must not block a script.
     fn is_attended(&self) -> bool;
 
     /// Succeeds only if the user approves `question`.

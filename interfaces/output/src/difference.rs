@@ -72,8 +72,8 @@ pub(super) fn of_new_value(change: &v1::PropertyChange) -> Vec<String> {
 fn planned_value(change: &v1::PropertyChange) -> Option<Value> {
     match parse(&change.after) {
         known if !change.unknown => known,
-        // Replace only the unknown parts of the value. Older members send no `unknown_paths`, in
-        // which case the next arm shows the whole value as unknown.
+        // Replace only the unknown parts of the value. Without `unknown_paths`, the next arm
+        // shows the whole value as unknown.
         Some(mut value) if !change.unknown_paths.is_empty() => {
             for path in &change.unknown_paths {
                 if let Some(part) = value.pointer_mut(path) {

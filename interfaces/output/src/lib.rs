@@ -125,12 +125,6 @@ impl Out {
         self.json(&json::Stack::new(stack, show_secrets))
     }
 
-    /// Writes outputs as a JSON object that maps names to values.
-    pub fn outputs(&mut self, outputs: Vec<v1::Output>, show_secrets: bool) -> Outcome {
-        note_missing_outputs(&outputs);
-        self.json(&json::outputs(outputs, show_secrets))
-    }
-
     /// Writes a value as a single line of JSON, and flushes so that stream consumers receive the
     /// line immediately.
     pub fn json_line<T: Serialize>(&mut self, value: &T) -> Outcome {

@@ -5,7 +5,7 @@
 
 use anneal_client::{StackName, v1};
 
-use super::{classify, problems, readers, review, text};
+use super::{problems, readers, review, text};
 
 /// Maximum size of the whole comment, in bytes. GitHub accepts comments of 65,536 characters, which
 /// leaves room for a pipeline's own text.
@@ -26,7 +26,7 @@ pub fn plan(
     resources: &[v1::PreviewResource],
     rendered: &str,
 ) -> String {
-    let changes = if classify::has_changes(summary) {
+    let changes = if summary.has_changes {
         summary.changes.as_str()
     } else {
         "no changes"

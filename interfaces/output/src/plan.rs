@@ -5,7 +5,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anneal_client::{StackName, v1};
 
-use super::classify::has_changes;
 use super::columns::paragraph;
 use super::{difference, text};
 
@@ -243,7 +242,7 @@ fn conclusion(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -
     if resources.iter().any(acts) || !summary.unknown_groups.is_empty() {
         return summary_line(resources);
     }
-    match (has_changes(summary), summary.drifted) {
+    match (summary.has_changes, summary.drifted) {
         (true, _) => {
             "Plan: only the stack's template, inputs or options change; no objects will be \
              modified."
@@ -258,6 +257,6 @@ fn conclusion(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -
 }
 
 /// Formats the last line of a plan, which has its totals.
-pub fn summary_line(resources: &[v1::PreviewResource]) -> String {
+fn summary_line(resources: &[v1::PreviewResource]) -> String {
     format!("Plan: {}.", anneal_plan_summary::totals(resources))
 }

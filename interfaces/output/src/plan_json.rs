@@ -6,8 +6,8 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::json::{ChangedSource, Problem, value};
+use super::text;
 use super::text::non_empty;
-use super::{classify, text};
 
 /// JSON output of a plan.
 #[derive(Debug, Serialize)]
@@ -19,8 +19,6 @@ pub struct PlanJson {
     replace: u64,
     delete: u64,
     reuse: u64,
-    /// The name of `reuse` in earlier releases.
-    take_back: u64,
     unchanged: u64,
     warnings: Vec<Problem>,
     resources: Vec<PlannedResource>,
@@ -55,7 +53,7 @@ impl PlanJson {
     ) -> Self {
         let has_time = !summary.refreshed && summary.observed_ms > 0;
         Self {
-            has_changes: classify::has_changes(&summary),
+            has_changes: summary.has_changes,
             plan_id: summary.plan_id,
             base_revision: summary.base_revision,
             create: summary.create,
@@ -63,7 +61,6 @@ impl PlanJson {
             replace: summary.replace,
             delete: summary.delete,
             reuse: summary.take_back,
-            take_back: summary.take_back,
             unchanged: summary.unchanged,
             warnings: summary.warnings.into_iter().map(Problem::from).collect(),
             resources: resources.into_iter().map(Into::into).collect(),

@@ -26,7 +26,6 @@ pub fn show(schema: &Value) -> String {
         );
         text.push_str(&columns::paragraph(&provenance, 2));
     }
-    // Servers that run an older release omit `stateful`. Print no note in that case.
     if let Some(is_stateful) = schema["stateful"].as_bool() {
         let note = if is_stateful {
             "Stateful: Anneal needs approval for a deletion or replacement that you did \

@@ -190,7 +190,7 @@ pub fn plan(messages: &[u8]) -> Outcome {
     let messages: Vec<Value> = serde_json::from_slice(messages).map_err(|_| {
         Failure::with_hint(
             "-json is not available for this plan, which an older release of Anneal computed",
-            "nothing was changed; omit -json, or upgrade the members and plan again",
+            "nothing was changed; omit -json, or plan again",
         )
     })?;
     let mut steps = steps();

@@ -306,7 +306,7 @@ pub fn outputs(outputs: &[v1::Output], show_secrets: bool) -> String {
 }
 
 /// Formats an output's value, or the reason why the output has no value.
-pub fn output_value(output: &v1::Output, show_secrets: bool) -> String {
+fn output_value(output: &v1::Output, show_secrets: bool) -> String {
     if output.error.is_empty() {
         value(
             &output.json,
@@ -560,13 +560,13 @@ pub fn cluster(status: &v1::ClusterStatus) -> String {
 /// Formats a line for each member with its version, feature level and any problems.
 fn releases(members: &[v1::MemberRelease]) -> String {
     let lines = members.iter().map(|member| {
-        let release = match (member.reachable, member.version.as_str()) {
-            (false, _) => "unreachable".to_owned(),
-            (true, "") => format!(
-                "version unknown, supports feature level {}",
-                member.newest_level
-            ),
-            (true, version) => format!("{version}, supports feature level {}", member.newest_level),
+        let release = if member.reachable {
+            format!(
+                "{}, supports feature level {}",
+                member.version, member.newest_level
+            )
+        } else {
+            "unreachable".to_owned()
         };
         let mut line = format!("member {}: {release}", member.id);
         if member.holds_back {

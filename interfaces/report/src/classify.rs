@@ -1,7 +1,4 @@
 //! Classifies events and reasons by their codes.
-//!
-//! Members before 0.2.0 send no codes, so each function falls back on the text that those releases
-//! send. FROZEN: the strings in this file belong to old releases, and must not be reworded.
 
 use anneal_client::{codes, v1};
 
@@ -65,10 +62,7 @@ fn reasons(resource: &v1::Resource) -> impl Iterator<Item = &[v1::CodedMessage]>
 
 /// Whether a `created` event is about an imported object.
 pub fn is_import(event: &v1::Event) -> bool {
-    match event.code.as_str() {
-        "" => event.text.starts_with("taken over"),
-        code => code == codes::IMPORTED,
-    }
+    event.code == codes::IMPORTED
 }
 
 /// Whether the event says that the cluster takes over a lost call, or replaces a lost create.
@@ -90,19 +84,13 @@ pub fn is_recovery(event: &v1::Event) -> bool {
 
 /// Whether the provider added a remark to a successful create or update.
 pub fn has_remark(event: &v1::Event) -> bool {
-    match event.code.as_str() {
-        "" => event.text.starts_with("done; "),
-        code => code == codes::APPLIED && event.argument("remark").is_some(),
-    }
+    event.code == codes::APPLIED && event.argument("remark").is_some()
 }
 
 /// Returns whether a failed resource's reason text already says that it failed.
 pub fn reason_states_failure(resource: &v1::Resource) -> bool {
-    resource.phase == "failed"
-        && match resource.reason_details.first() {
-            None => resource.reason.starts_with("failed"),
-            Some(first) => first.code == codes::FAILED,
-        }
+    let first = resource.reason_details.first();
+    resource.phase == "failed" && first.is_some_and(|it| it.code == codes::FAILED)
 }
 
 /// Returns whether a deletion is stuck in a way that `anneal resource resolve` can fix. Checks the
@@ -123,27 +111,21 @@ pub fn cannot_be_deleted(resource: &v1::Resource) -> bool {
 /// Returns the text that explains a stack's status. Omits the lists of resources that have failed
 /// or are waiting for an operator.
 pub fn reason_without_resources(stack: &v1::Stack) -> String {
-    let parts: Vec<&str> = if stack.reason_details.is_empty() {
-        let is_list = |part: &&str| part.starts_with("failed: ") || part.starts_with("on hold, ");
-        stack.reason.split("; ").filter(|it| !is_list(it)).collect()
-    } else {
-        let lists = [
-            codes::RESOURCES_FAILED,
-            codes::RESOURCES_ON_HOLD,
-            codes::APPROVALS_PENDING,
-            codes::REPLACED_INSTANCE_BLOCKED,
-        ];
-        let details = stack.reason_details.iter();
-        let others = details.filter(|it| {
-            let is_hold = it
-                .arguments
-                .get("cause")
-                .is_some_and(|cause| cause == "on_hold");
-            !lists.contains(&it.code.as_str()) && !is_hold
-        });
-        others.map(|it| it.text.as_str()).collect()
-    };
-    parts.join("; ")
+    let lists = [
+        codes::RESOURCES_FAILED,
+        codes::RESOURCES_ON_HOLD,
+        codes::APPROVALS_PENDING,
+        codes::REPLACED_INSTANCE_BLOCKED,
+    ];
+    let details = stack.reason_details.iter();
+    let others = details.filter(|it| {
+        let is_hold = it
+            .arguments
+            .get("cause")
+            .is_some_and(|cause| cause == "on_hold");
+        !lists.contains(&it.code.as_str()) && !is_hold
+    });
+    Vec::from_iter(others.map(|it| it.text.as_str())).join("; ")
 }
 
 /// Returns `true` if `reason` says that protection holds an action, so that no approval releases it.
@@ -151,34 +133,12 @@ pub fn is_protected(reason: &v1::CodedMessage) -> bool {
     reason.code == "deletion_protected"
 }
 
-/// Returns `true` if applying the plan would change an object or the stored stack.
-pub fn has_changes(summary: &v1::PreviewSummary) -> bool {
-    // Also check the action counts, because members of earlier releases do not set `has_changes`.
-    let actions = summary.create + summary.update + summary.replace + summary.delete;
-    summary.has_changes || actions + summary.take_back + summary.import > 0
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn failed_resources_are_not_listed_twice() {
-        let besides = |reason: &str| {
-            reason_without_resources(&v1::Stack {
-                reason: reason.into(),
-                ..Default::default()
-            })
-        };
-        assert_eq!(besides("failed: a, b"), "");
-        assert_eq!(
-            besides("the stack is halted by a failure; failed: a"),
-            "the stack is halted by a failure"
-        );
-    }
-
-    #[test]
-    fn codes_take_precedence_over_text() {
+    fn codes_decide_whatever_the_text_says() {
         let event = |code: &str, text: &str| v1::Event {
             code: code.into(),
             text: text.into(),

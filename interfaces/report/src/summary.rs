@@ -231,14 +231,11 @@ mod tests {
     #[test]
     fn imported_resource_is_not_counted_as_created() {
         let mut summary = ChangeSummary::default();
-        for (kind, text) in [
-            ("created", "taken over: it was there before"),
-            ("updated", "done"),
-        ] {
+        for (kind, code) in [("created", "imported"), ("updated", "applied")] {
             summary.record(&v1::Event {
                 resource: "vpc".into(),
                 kind: kind.into(),
-                text: text.into(),
+                code: code.into(),
                 ..Default::default()
             });
         }

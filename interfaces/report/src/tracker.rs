@@ -144,16 +144,10 @@ impl ChangeTracker {
 }
 
 /// Returns `true` if `event`, which announces a new revision of the stack, was caused by a
-/// rollback. Anneal's first release has no field for this, so its events are recognized by their
-/// text.
+/// rollback.
 fn is_rollback(event: &v1::Event) -> bool {
-    match event.revision {
-        // FROZEN: do not change this string. Release 0.1.0 sends no revision number, so its
-        // rollback events can be recognized only by their text.
-        0 => event.text.contains("back to revision"),
-        // `back_to` is also 0 for a rollback to revision 0, the empty stack.
-        _ => event.back_to > 0 || event.code == ROLLED_BACK_CODE,
-    }
+    // `back_to` is also 0 for a rollback to revision 0, the empty stack.
+    event.back_to > 0 || event.code == ROLLED_BACK_CODE
 }
 
 #[cfg(test)]
@@ -203,16 +197,16 @@ mod tests {
     }
 
     #[test]
-    fn rollback_is_detected_from_first_release_event_text() {
+    fn rollback_to_the_empty_stack_is_detected_by_its_code() {
         let mut way = ChangeTracker::after(10, 2, GOAL);
-        for (index, kind, text) in [
-            (12, "halted", "resource a failed"),
-            (13, "revised", "revision 3: back to revision 1"),
+        for (index, kind, code) in [
+            (12, "halted", "stopped_by_failure"),
+            (13, "revised", ROLLED_BACK_CODE),
         ] {
             way.record(&v1::Event {
                 index,
                 kind: kind.into(),
-                text: text.into(),
+                code: code.into(),
                 ..Default::default()
             });
         }

@@ -35,13 +35,11 @@ export const awaitsReview = ({ stack }) => Boolean(stack?.open_review);
 export function linkedStacks(stacks) {
   // During a replacement, the newer of two stacks has the name.
   const byKey = new Map([...stacks].sort((a, b) => a.id - b.id).map((it) => [keyOf(it), it]));
-  // A member of an older release reports only the sources that have changed.
-  const sourcesOf = (/** @type {Stack} */ it) => [...it.sources, ...it.out_of_date];
-  const readers = [...byKey.values()].filter((it) => sourcesOf(it).length > 0);
-  const refs = new Map([...readers, ...readers.flatMap(sourcesOf)].map((it) => [keyOf(it), it]));
+  const readers = [...byKey.values()].filter((it) => it.sources.length > 0);
+  const refs = new Map([...readers, ...readers.flatMap((it) => it.sources)].map((it) => [keyOf(it), it]));
   const nodes = [...refs].map(([key, { namespace, name }]) => {
     const stack = byKey.get(key) ?? null;
-    return { key, ref: { namespace, name }, stack, sources: [...new Set(stack && sourcesOf(stack).map(keyOf))] };
+    return { key, ref: { namespace, name }, stack, sources: [...new Set(stack?.sources.map(keyOf))] };
   });
   return nodes.sort((a, b) => collator.compare(a.key, b.key));
 }

@@ -47,10 +47,7 @@ export function renderStoredPlan(summary, items, graph = null) {
   ];
 }
 
-/**
- * A leader on an older release sends no totals.
- * @param {PreviewSummary} summary
- */
+/** @param {PreviewSummary} summary */
 const totals = ({ changes, has_changes }) => (has_changes ? changes && `Plan: ${changes}.` : "No changes.");
 
 /** @param {Pick<Plan, "items" | "stateful">} plan */

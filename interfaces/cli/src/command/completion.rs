@@ -236,7 +236,7 @@ mod tests {
             ("stack show -o json", &stack),
             ("stack delete --wait", &stack),
             ("stack delete --wait = 30s", &stack),
-            ("down", &stack),
+            ("destroy", &stack),
             ("up -f web.yaml", &stack),
             ("resource show", &stack),
             ("resource show web", &resource),

@@ -102,19 +102,9 @@ impl Forget {
     }
 
     async fn forget(&self, ctx: &CliContext, session: &Session) -> Outcome {
-        let description = match session.client.preview_forget_host(&self.host).await {
-            Ok(preview) => describe(&self.host, &preview),
-            Err(error)
-                if error
-                    .refusal()
-                    .is_some_and(|refusal| refusal.is_not_implemented()) =>
-            {
-                "This cluster cannot list the objects on the host.".to_owned()
-            }
-            Err(error) => return Err(failure(error)),
-        };
-        note(&description);
-        // Without a terminal, scripts written for earlier releases must keep working.
+        let preview = session.client.preview_forget_host(&self.host).await;
+        note(&describe(&self.host, &preview.map_err(failure)?));
+        // A script cannot answer, and has named the host explicitly.
         if confirm::is_attended() {
             let question = format!("Is host {} permanently lost?", self.host);
             self.confirmation.require(session, &question).await?;

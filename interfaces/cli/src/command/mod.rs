@@ -6,7 +6,6 @@ pub(crate) mod completion;
 #[cfg(feature = "server")]
 pub(crate) mod config;
 pub(crate) mod configuration;
-pub(crate) mod down;
 pub(crate) mod engine;
 #[cfg(feature = "failpoints")]
 pub(crate) mod failpoints;
@@ -67,12 +66,8 @@ pub(crate) enum Command {
     Review(review::Review),
     /// Print the outputs of a stack
     Output(output::Output),
-    /// Create or update a stack and wait for it to converge. Use `anneal apply --yes` instead
-    #[command(hide = true)]
+    /// Create or update a stack from a template without a plan, and wait
     Up(up::Up),
-    /// Delete a stack and wait for the deletion to complete. Use `anneal destroy --yes` instead
-    #[command(hide = true)]
-    Down(down::Down),
     /// Run a cluster member
     Serve(Box<serve::Serve>),
     /// Validate or generate a member configuration file
@@ -154,7 +149,6 @@ impl Command {
             Self::Destroy(destroy) => destroy.limit.timeout,
             Self::Review(review) => review.call_timeout(),
             Self::Output(output) => output.limit.timeout,
-            Self::Down(down) => down.limit.timeout,
             Self::Stack(stack) => stack.call_timeout(),
             Self::Resource(resource) => resource.call_timeout(),
             Self::Cluster(cluster) => cluster.call_timeout(),
@@ -213,7 +207,6 @@ impl Command {
             Self::Review(review) => review.run(ctx).await,
             Self::Output(output) => output.run(ctx).await,
             Self::Up(up) => up.run(ctx).await,
-            Self::Down(down) => down.run(ctx).await,
             Self::Serve(serve) => serve.run(ctx).await,
             Self::Config(config) => config.run(ctx).await,
             Self::Validate(validate) => validate.run(ctx),

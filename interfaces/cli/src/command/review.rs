@@ -3,12 +3,11 @@
 
 mod key;
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anneal_client::{Error, PlanOptions, RequestId, Submission, v1};
 use anneal_operations::apply::review::apply;
-use anneal_operations::plan::review::{fetch, request, request_saved};
+use anneal_operations::plan::review::{fetch, request};
 use anneal_operations::repository::reviews::ApplyOptions;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
@@ -31,18 +30,6 @@ use crate::terminal::{readers, saved};
 /// Subcommands of `anneal review`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Review {
-    /// Request a review of a saved plan. Use `anneal plan --request-review` instead
-    #[command(hide = true)]
-    Request {
-        /// File written by `anneal plan --out`. The cluster plans its inputs again
-        plan: PathBuf,
-        #[command(flatten)]
-        terms: Terms,
-        #[command(flatten)]
-        variables: Variables,
-        #[command(flatten)]
-        credentials: CredentialFlags,
-    },
     /// Request a review of a stack's rollback
     Rollback {
         #[command(flatten)]
@@ -162,7 +149,7 @@ impl Review {
     /// Returns the request timeout, if `--timeout` was given.
     pub(crate) fn call_timeout(&self) -> Option<Duration> {
         match self {
-            Self::Request { .. } | Self::Rollback { .. } => None,
+            Self::Rollback { .. } => None,
             Self::List { limit, .. } => limit.timeout,
             Self::Show { target, .. } | Self::Reject(Decision { target, .. }) => {
                 target.limit.timeout
@@ -210,19 +197,6 @@ impl Review {
         let (client, request_id) = (&session.client, RequestId::fresh());
         let operations = &ctx.operations();
         match self {
-            Self::Request {
-                plan,
-                terms,
-                variables,
-                credentials,
-            } => {
-                let inputs = (&variables.0[..], &credentials.options());
-                let terms = terms.options();
-                print(
-                    ctx,
-                    request_saved(operations, session, &plan, inputs, &terms).await?,
-                )
-            }
             Self::Rollback { target, to, terms } => {
                 let mut options = PlanOptions::default();
                 options.to_revision = to;

@@ -107,22 +107,22 @@ mod tests {
     fn wait_takes_its_duration_only_after_an_equals_sign() {
         let wait_mode = |arguments: &[&str]| {
             let cli = Cli::try_parse_from(arguments).expect("legal");
-            let Command::Down(down) = cli.command else {
-                panic!("expected down")
+            let Command::Up(up) = cli.command else {
+                panic!("expected up")
             };
-            (down.wait.mode(), down.name)
+            (up.wait.mode(), up.name)
         };
         assert_eq!(
-            wait_mode(&["anneal", "down", "--wait", "web"]),
+            wait_mode(&["anneal", "up", "--wait", "web"]),
             (WaitMode::Unlimited, Some("web".into()))
         );
         assert_eq!(
-            wait_mode(&["anneal", "down", "--wait=30s", "web"]),
+            wait_mode(&["anneal", "up", "--wait=30s", "web"]),
             (
                 WaitMode::Limited(Duration::from_secs(30)),
                 Some("web".into())
             )
         );
-        assert_eq!(wait_mode(&["anneal", "down"]), (WaitMode::Unlimited, None));
+        assert_eq!(wait_mode(&["anneal", "up"]), (WaitMode::Unlimited, None));
     }
 }

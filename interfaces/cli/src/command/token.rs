@@ -189,7 +189,7 @@ async fn warn_about_missing_policies(client: &anneal_client::Client, grants: &[v
             .namespace
             .as_deref()
             .unwrap_or(super::policy::DEFAULT_POLICY);
-        // Members of earlier releases fail here, and have no policies.
+        // The token exists already, so a failed read leads to the warning instead of an error.
         if client
             .get_namespace(name)
             .await

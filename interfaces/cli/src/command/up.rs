@@ -28,35 +28,29 @@ use crate::flags::message::MessageArg;
 pub(crate) struct Up {
     /// Template file or name of the stack [default: anneal.yaml]
     #[arg(value_name = "FILE|STACK")]
-    name: Option<String>,
+    pub(super) name: Option<String>,
 
     /// Template file, or `-` for standard input [default: anneal.yaml]. Included files are resolved
     /// relative to the template
-    #[arg(
-        short,
-        long,
-        value_name = "FILE",
-        short_alias = 't',
-        alias = "template"
-    )]
+    #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
 
     #[command(flatten)]
     pub(crate) inputs: TemplateInputs,
 
     /// Show the planned changes without applying them
-    #[arg(long, alias = "dry-run", conflicts_with_all = ["wait", "plan"])]
+    #[arg(long, conflicts_with_all = ["wait", "plan"])]
     preview: bool,
 
     /// Skip checking existing resources for drift
-    #[arg(long, alias = "no-look")]
+    #[arg(long)]
     no_refresh: bool,
 
     #[command(flatten)]
     confirmation: Confirmation,
 
     #[command(flatten)]
-    wait: WaitLimitArgs,
+    pub(super) wait: WaitLimitArgs,
 
     #[command(flatten)]
     base: BaseRevision,

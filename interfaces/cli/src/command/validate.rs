@@ -28,14 +28,7 @@ use crate::process;
     after_help = "Exits with code 1 if the template or configuration has errors. Warnings do not affect the exit code. For a directory, -o json prints Terraform's format."
 )]
 pub(crate) struct Validate {
-    #[arg(
-        short,
-        long,
-        value_name = "FILE",
-        short_alias = 't',
-        alias = "template",
-        hide = true
-    )]
+    #[arg(short, long, value_name = "FILE", hide = true)]
     file: Option<PathBuf>,
 
     /// Template file, `-` for standard input, or directory of .tf files [default: anneal.yaml, or

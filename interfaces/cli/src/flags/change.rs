@@ -2,32 +2,12 @@
 //!
 //! This module does not depend on how a submission is transmitted.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
-use anneal_client::{SubmitOptions, v1};
+use anneal_client::v1;
 use clap::{Args, ValueEnum};
 
-use crate::cli::TemplateInputs;
 use crate::duration;
-
-/// A template file and its inputs.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct TemplateArgs {
-    /// Template file, or `-` for standard input. Included files are resolved relative to the
-    /// template
-    #[arg(
-        short,
-        long,
-        value_name = "FILE",
-        short_alias = 't',
-        alias = "template"
-    )]
-    pub(crate) file: PathBuf,
-
-    #[command(flatten)]
-    pub(crate) inputs: TemplateInputs,
-}
 
 /// Policy for handling a failed resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -172,16 +152,6 @@ pub(crate) struct Imports {
     /// After the loss of a cluster, find the objects that it created, and create the rest
     #[arg(long)]
     pub(crate) adopt: bool,
-}
-
-impl From<Imports> for SubmitOptions {
-    fn from(given: Imports) -> Self {
-        Self {
-            imports: given.imports,
-            adopt: given.adopt,
-            ..Self::default()
-        }
-    }
 }
 
 /// Parses `RESOURCE=ID`.

@@ -14,14 +14,7 @@ use crate::confirm::Confirmation;
 /// Flags that select the stack and its template.
 #[derive(Debug, Args)]
 pub(crate) struct Selection {
-    #[arg(
-        short,
-        long,
-        value_name = "FILE",
-        short_alias = 't',
-        alias = "template",
-        hide = true
-    )]
+    #[arg(short, long, value_name = "FILE", hide = true)]
     pub(crate) file: Option<PathBuf>,
 
     /// Name of the stack [default: derived from the file or the directory]

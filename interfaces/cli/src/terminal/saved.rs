@@ -19,8 +19,7 @@ use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out, review};
 
-const JSON_HINT: &str = "create a new plan; the members must run this release, and the plan must \
-                         contain no infinite number";
+const JSON_HINT: &str = "create a new plan, which must contain no infinite number";
 
 const STALE_WARNING: &str = "warning: this plan is stale or was applied, so its JSON has every \
                              change, but not the unchanged objects that the plan skipped";

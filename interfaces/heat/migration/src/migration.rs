@@ -13,10 +13,6 @@ use crate::error::Error;
 use crate::heat::{Cloud, Heat};
 use crate::plan::{MigrationPlan, Progress};
 
-/// Minimum cluster feature level for a migration. At lower levels, a preview does not verify that
-/// the stack's objects can be adopted.
-const REQUIRED_FEATURE_LEVEL: u32 = 2;
-
 /// Returns whether `text` has the form of the ids that Keystone generates.
 fn is_project_id(text: &str) -> bool {
     text.len() == 32 && text.bytes().all(|digit| digit.is_ascii_hexdigit())
@@ -41,8 +37,7 @@ impl<'a> Migration<'a> {
     ///
     /// # Errors
     ///
-    /// Returns an error if the directory is unusable or locked, or the cluster is unavailable or
-    /// not upgraded.
+    /// Returns an error if the directory is unusable or locked, or the cluster is unavailable.
     pub async fn new(
         cloud: &'a dyn Cloud,
         client: &'a Client,
@@ -60,12 +55,6 @@ impl<'a> Migration<'a> {
             ));
         }
         let status = client.cluster_status(false).await?;
-        if status.feature_level < REQUIRED_FEATURE_LEVEL {
-            return Err(Error::refused(
-                "the cluster's feature level is too low to move stacks between Heat and Anneal",
-                "upgrade all members, and then run `anneal cluster upgrade`",
-            ));
-        }
         Ok(Self {
             heat: Heat(cloud),
             client,

@@ -56,13 +56,6 @@ impl PlanRequest {
 
 /// Returns the names of the resources for which `plan` may create a second object.
 fn possible_duplicates(plan: &ComputedPlan) -> Option<String> {
-    // Members of earlier releases send neither `changes` nor the warning, so any create is suspect.
-    if plan.summary.changes.is_empty() {
-        let resources = plan.resources.iter();
-        let created = resources.filter(|resource| resource.action == "create");
-        let names = Vec::from_iter(created.map(|resource| resource.name.as_str()));
-        return (!names.is_empty()).then(|| names.join(", "));
-    }
     let code = ProblemCode::PossibleDuplicate.to_string();
     let mut warnings = plan.summary.warnings.iter();
     let warning = warnings.find(|warning| warning.code == code)?;

@@ -1,36 +1,15 @@
 //! Asks or warns before a command deletes what the user has not named.
 //!
-//! `plan` and `apply` add a warning to the plan. `up` and `down` ask for confirmation on a
-//! terminal. Without a terminal they only warn, because scripts written for earlier releases must
-//! keep working.
+//! `plan` and `apply` add a warning to the plan. `up` asks for confirmation on a terminal, and only
+//! warns in a script, which cannot answer.
 
-use anneal_client::{StackName, v1};
+use anneal_client::v1;
 use anneal_report::exit::Outcome;
 
 use super::driver::Driver;
 use crate::client_error::with_sources;
 use crate::plan::request::PlanRequest;
 use crate::plan::unnamed::{empties_stack, warning};
-
-/// Asks for confirmation before deleting a stack that the operator did not name. The stack was
-/// selected because the cluster has no other stack.
-pub(crate) async fn confirm_only_stack(driver: Driver<'_>, stack: &StackName) -> Outcome {
-    let ctx = driver.ctx;
-    if driver.execution.is_approved {
-        return Ok(());
-    }
-    ctx.note(&format!(
-        "warning: no stack was specified, and {stack} is the only stack in the cluster\n  \
-         to delete it explicitly, run `anneal destroy {}`",
-        stack.name
-    ));
-    if ctx.terminal.is_attended() {
-        let question = format!("Delete stack {stack} and all its resources?");
-        driver.require(&question).await
-    } else {
-        Ok(())
-    }
-}
 
 /// Asks for confirmation if the template would remove every resource.
 ///

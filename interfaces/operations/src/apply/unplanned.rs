@@ -1,4 +1,4 @@
-//! Submits a template without showing a plan, as `up` and `stack create` do.
+//! Submits a document without showing a plan, as `up`, `stack patch` and `stack adopt` do.
 
 use std::time::Instant;
 
@@ -15,7 +15,7 @@ use crate::follow::{
     CommittedChange, Headline, RefreshResult, finish_change, finish_with_goal, is_untouched_since,
     note_other_stacks, refresh_stack, report_interrupted, report_reached,
 };
-use crate::options::{ChangeOptions, Execution, WaitMode};
+use crate::options::{ChangeOptions, WaitMode};
 use crate::plan::request::PlanRequest;
 use crate::select::mistakes;
 use crate::select::target::{self, Target};
@@ -54,7 +54,9 @@ pub async fn up(driver: Driver<'_>, request: &mut PlanRequest, refreshes: bool) 
     } = driver;
     request.confirm_duplicates(driver).await?;
     confirm_template(driver, request).await?;
-    let reply = session.unless_interrupted(send(driver, request)).await??;
+    let reply = session
+        .unless_interrupted(send(ctx, session, request))
+        .await??;
     refresh_and_wait(
         ctx,
         session,
@@ -69,19 +71,8 @@ pub async fn up(driver: Driver<'_>, request: &mut PlanRequest, refreshes: bool) 
 /// Opens a session, submits `request`, and follows the change.
 pub async fn submit(ctx: &Context<'_>, mut request: PlanRequest, wait_mode: WaitMode) -> Outcome {
     let session = request.open(ctx, Purpose::for_wait_mode(wait_mode)).await?;
-    let execution = Execution {
-        is_approved: false,
-        allows_input: false,
-        wait_mode,
-    };
-    let driver = Driver {
-        ctx,
-        session: &*session,
-        execution,
-    };
     let outcome = async {
-        request.confirm_duplicates(driver).await?;
-        let reply = send(driver, &request).await?;
+        let reply = send(ctx, &*session, &request).await?;
         let change = CommittedChange::submitted(request.stack(), &reply);
         finish_change(ctx, &*session, change, wait_mode).await
     }
@@ -90,8 +81,11 @@ pub async fn submit(ctx: &Context<'_>, mut request: PlanRequest, wait_mode: Wait
     outcome
 }
 
-async fn send(driver: Driver<'_>, request: &PlanRequest) -> Outcome<v1::SubmitReply> {
-    let Driver { ctx, session, .. } = driver;
+async fn send(
+    ctx: &Context<'_>,
+    session: &dyn Session,
+    request: &PlanRequest,
+) -> Outcome<v1::SubmitReply> {
     let reply = session
         .cluster()
         .apply(&request.submission, &request.options)

@@ -175,14 +175,6 @@ impl Cluster for Client {
         self.check_id(request).await
     }
 
-    async fn preview_import(
-        &self,
-        resource: &ResourceName,
-        physical_id: &str,
-    ) -> Result<v1::CheckReply, Error> {
-        self.preview_import(resource, physical_id).await
-    }
-
     async fn resolve(
         &self,
         resource: &ResourceName,

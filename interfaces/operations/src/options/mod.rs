@@ -146,7 +146,7 @@ pub fn parse_key_value(text: &str) -> Result<(String, String), String> {
 }
 
 /// Fails if `options` clears a parameter although no parameter is kept.
-pub fn check_cleared_parameters(options: &SubmitOptions) -> Outcome {
+pub(crate) fn check_cleared_parameters(options: &SubmitOptions) -> Outcome {
     if options.keep_absent || options.clear_parameters.is_empty() {
         return Ok(());
     }

@@ -361,27 +361,17 @@ impl SavedPlan {
         std::mem::take(&mut self.summary.get_or_insert_default().deferred)
     }
 
-    pub fn review_request(
+    /// Returns the request for a review of a configuration's plan.
+    pub(crate) fn review_request(
         &self,
         credentials: Option<v1::PassedCredentials>,
     ) -> v1::CreateReviewRequest {
-        match self.template_request() {
-            Some(mut request) => {
-                request.options.credentials = credentials;
-                request.submission.review_request(&request.options)
-            }
-            None => {
-                let mut request = self.configuration().0;
-                request.credentials = credentials;
-                BackendPrecondition::attach_to_review(
-                    &self.backend_precondition,
-                    &mut request.header,
-                );
-                v1::CreateReviewRequest {
-                    ephemeral_variables: self.ephemeral_variables.clone(),
-                    ..request.review_request()
-                }
-            }
+        let mut request = self.configuration().0;
+        request.credentials = credentials;
+        BackendPrecondition::attach_to_review(&self.backend_precondition, &mut request.header);
+        v1::CreateReviewRequest {
+            ephemeral_variables: self.ephemeral_variables.clone(),
+            ..request.review_request()
         }
     }
 

@@ -57,7 +57,7 @@ pub(crate) async fn open_deletion(
             let protected = ProtectedResources::read(ctx, &file)?;
             (protected, stack.is_none().then_some(file))
         } else {
-            let found = ProtectedResources::find(ctx, session.cluster(), &stack, None);
+            let found = ProtectedResources::find(ctx, session.cluster(), &stack);
             (found.await?, None)
         };
         check_backend_before_deletion(ctx, session.cluster(), &stack).await?;

@@ -63,13 +63,12 @@ impl ProtectedResources {
         }
     }
 
-    /// Reads `file`, or else the local files of `stack`. Fails if those files have errors, unless
-    /// only a name suggests that the files belong to the stack.
+    /// Reads the local files of `stack`. Fails if those files have errors, unless only a name
+    /// suggests that the files belong to the stack.
     pub(crate) async fn find(
         ctx: &Context<'_>,
         client: &dyn Cluster,
         stack: &StackName,
-        file: Option<PathBuf>,
     ) -> Outcome<Self> {
         let mut found = Self::default();
         let here = Path::new(".");
@@ -93,15 +92,9 @@ impl ProtectedResources {
             return Ok(found);
         }
         let named = TEMPLATE_EXTENSIONS.map(|end| PathBuf::from(format!("{}.{end}", stack.name)));
-        let candidates = file
-            .iter()
-            .cloned()
-            .chain(named)
-            .chain([PathBuf::from(DEFAULT_TEMPLATE)]);
+        let candidates = named.into_iter().chain([PathBuf::from(DEFAULT_TEMPLATE)]);
         let files = template_link::find_files(ctx, client, stack, candidates.collect()).await?;
-        let own = files
-            .iter()
-            .find(|(path, is_linked)| *is_linked || file.as_ref() == Some(path));
+        let own = files.iter().find(|(_, is_linked)| *is_linked);
         if let Some((path, _)) = own {
             return Self::read(ctx, path);
         }

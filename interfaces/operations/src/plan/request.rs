@@ -100,7 +100,7 @@ impl PlanRequest {
     }
 
     /// Links the stack to `file`, if that template selects the stack without `--stack`.
-    pub fn with_template(mut self, ctx: &Context<'_>, file: Option<PathBuf>) -> Self {
+    fn with_template(mut self, ctx: &Context<'_>, file: Option<PathBuf>) -> Self {
         let name = self.stack().name.clone();
         let file = file.filter(|file| {
             stack_name::default_stack_name(ctx.environment, file).is_ok_and(|own| own == name)

@@ -1,6 +1,5 @@
 //! Stores a plan in the cluster, so that someone else can approve it.
 
-use std::path::Path;
 use std::time::Duration;
 
 use anneal_client::{ConfigurationPlan, Error, v1};
@@ -9,14 +8,10 @@ use anneal_tf_workdir::run::{VariableOption, add_ephemeral_variables};
 use prost::Message as _;
 
 use super::directory::change::Change;
-use super::directory::guard::refuse_duplicates;
-use super::directory::reviewed::check_request;
 use super::directory::{note_creation, running};
-use super::{check_cluster, file};
 use crate::client_error::failure;
 use crate::context::{Context, Format};
 use crate::diagnostics::rejection;
-use crate::options::CredentialOptions;
 use crate::session::{Purpose, Session};
 use crate::status;
 
@@ -105,35 +100,6 @@ pub(crate) async fn change_request(
         message.unstored_variables.clone_from(&settings.variables);
     }
     Ok(message)
-}
-
-/// Requests a review of the saved plan at `path`. `variables` has its ephemeral variables.
-pub async fn request_saved(
-    ctx: &Context<'_>,
-    session: &dyn Session,
-    path: &Path,
-    (variables, credentials): (&[VariableOption], &CredentialOptions),
-    terms: &Terms,
-) -> Outcome<v1::ReviewDetails> {
-    let mut saved = file::read(ctx.environment, path)?;
-    let credentials = match saved.template_request() {
-        Some(request) if request.destroys_stack() => {
-            (credentials.for_deletion(ctx, session.cluster(), request.stack())).await?
-        }
-        Some(_) => credentials.reject_for_template().map(|()| None)?,
-        None => credentials.complete(ctx, saved.header.configuration.as_mut())?,
-    };
-    check_cluster(session, &saved.cluster_id, path).await?;
-    refuse_duplicates(saved.state_at_risk())?;
-    let mut message = saved.review_request(credentials);
-    add_ephemeral(
-        ctx,
-        variables,
-        &mut message.unstored_variables,
-        &saved.ephemeral_variables,
-    )?;
-    check_request(ctx, session.cluster(), &message).await?;
-    request(ctx, session, message, terms, |error| rejection(ctx, error)).await
 }
 
 /// Returns the review `id` of the selected namespace.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use anneal_client::{Error, StackName, v1};
+use anneal_client::{StackName, v1};
 use anneal_report::exit::{Failure, Outcome};
 use anneal_tf_workdir::identity::Choice;
 
@@ -133,7 +133,7 @@ pub(super) async fn compare(
         let request = v1::CompareInputsRequest {
             stacks: rest.cloned().collect(),
         };
-        let reply = cluster.compare_inputs(&request).await.map_err(refusal)?;
+        let reply = cluster.compare_inputs(&request).await.map_err(failure)?;
         if reply.results.len() != request.stacks.len() {
             return Err(Failure::new(
                 "the cluster has not compared the inputs of every stack",
@@ -144,14 +144,4 @@ pub(super) async fn compare(
             return Ok(results);
         }
     }
-}
-
-fn refusal(error: Error) -> Failure {
-    if !error.refusal().is_some_and(|it| it.is_not_implemented()) {
-        return failure(error);
-    }
-    Failure::with_hint(
-        "--all needs a newer release on the cluster's members",
-        "upgrade the members and run `anneal cluster upgrade`, or run the command in each root",
-    )
 }

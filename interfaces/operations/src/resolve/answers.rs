@@ -44,7 +44,7 @@ impl Answer {
         self.id().is_some() && is_hosted(&self.held.kind)
     }
 
-    pub(crate) fn is_tainted(&self) -> bool {
+    fn is_tainted(&self) -> bool {
         matches!(self.verdict, Verdict::Tainted(_))
     }
 

@@ -3,7 +3,6 @@
 use anneal_client::v1::check_id_reply::Result as CheckResult;
 use anneal_client::v1::resolve_request::Verdict as WireVerdict;
 use anneal_client::{Error, ResourceName, StackName, v1};
-use anneal_provider_core::is_hosted;
 use anneal_report::unresolved::Unresolved;
 
 use super::answers::{Answer, Answerable, Verdict};
@@ -69,9 +68,10 @@ pub async fn check(
     answer: &mut Answer,
     options: &ReadOptions,
 ) -> Result<Checked, Error> {
-    let mut warnings = Vec::new();
     let Some(id) = answer.id().map(str::to_owned) else {
-        return Ok(Checked::Accepted { warnings });
+        return Ok(Checked::Accepted {
+            warnings: Vec::new(),
+        });
     };
     let request = v1::CheckIdRequest {
         namespace: stack.namespace.clone(),
@@ -83,19 +83,11 @@ pub async fn check(
         uses_cluster_credentials: options.uses_cluster_credentials,
         skips_read: options.skips_read,
     };
-    let result = match client.check_id(&request).await {
-        Ok(reply) => {
-            // Without a read, the member has only the id, which proves no other owner.
-            answer.is_compared = matches!(reply.result, Some(CheckResult::Found(_)));
-            warnings = reply.warnings;
-            reply.result
-        }
-        Err(error) if error.refusal().is_some_and(|it| it.is_not_implemented()) => {
-            Some(check_on_older_member(client, stack, &answer.held, &request).await?)
-        }
-        Err(error) => return Err(error),
-    };
-    let unchecked = match result {
+    let reply = client.check_id(&request).await?;
+    // Without a read, the member has only the id, which proves no other owner.
+    answer.is_compared = matches!(reply.result, Some(CheckResult::Found(_)));
+    let mut warnings = reply.warnings;
+    let unchecked = match reply.result {
         Some(CheckResult::Refusal(reason)) => return Ok(Checked::Refused { reason }),
         Some(CheckResult::Found(_)) => None,
         Some(CheckResult::Unchecked(reason)) => Some(reason),
@@ -113,48 +105,14 @@ pub async fn check(
     Ok(Checked::Accepted { warnings })
 }
 
-/// A member of release 0.4.0 reads only the object of a declared resource, and only with the
-/// member's own credentials.
-async fn check_on_older_member(
-    client: &dyn Cluster,
-    stack: &StackName,
-    held: &Unresolved,
-    request: &v1::CheckIdRequest,
-) -> Result<CheckResult, Error> {
-    let unchecked = |reason: &str| Ok(CheckResult::Unchecked(reason.to_owned()));
-    if request.skips_read || !is_hosted(&held.kind) {
-        return unchecked("only the ids of Terraform providers can be checked");
-    }
-    let shown = client.show_stack(stack).await?;
-    if request.credentials.is_some()
-        || (shown.lacks_check_credentials && !request.uses_cluster_credentials)
-    {
-        return unchecked("the member's release cannot read an object with passed credentials");
-    }
-    let resource = ResourceName::new(stack.clone(), &held.resource);
-    match client.preview_import(&resource, &request.physical_id).await {
-        Ok(reply) => Ok(match reply.failures.into_iter().next() {
-            Some(failure) if reply.read == 0 => CheckResult::Refusal(failure.message),
-            _ => CheckResult::Found(true),
-        }),
-        Err(error @ (Error::NotFound(_) | Error::Invalid(_) | Error::Refused(_))) => unchecked(
-            &format!("the member's release cannot read the object: {error}"),
-        ),
-        Err(error) => Err(error),
-    }
-}
-
 /// Sends the answers, and returns the reply to the last one.
 pub async fn record(
     client: &dyn Cluster,
     stack: &StackName,
     answers: &[Answer],
 ) -> Result<v1::ChangeReply, RecordError> {
-    // Only a newer cluster accepts a taint, so a refusal must come before any other answer.
-    let mut ordered = Vec::from_iter(answers);
-    ordered.sort_by_key(|answer| !answer.is_tainted());
     let mut reply = v1::ChangeReply::default();
-    for (recorded, answer) in ordered.into_iter().enumerate() {
+    for (recorded, answer) in answers.iter().enumerate() {
         let mut request = v1::ResolveRequest {
             instance: answer.held.instance,
             allows_equal_id: answer.is_compared,

@@ -132,11 +132,7 @@ impl Target {
 }
 
 /// Returns the name of the stack that is named after `file`, unless another template has that stack.
-pub(crate) async fn template_stack(
-    ctx: &Context<'_>,
-    client: &dyn Cluster,
-    file: &Path,
-) -> Outcome<String> {
+async fn template_stack(ctx: &Context<'_>, client: &dyn Cluster, file: &Path) -> Outcome<String> {
     let name = default_stack_name(ctx.environment, file)?;
     super::template_link::check(ctx, client, &ctx.stack(&name), file).await?;
     Ok(name)
@@ -277,7 +273,7 @@ pub async fn resolve_name(ctx: &Context<'_>, argument: &mut String) -> Outcome {
 }
 
 /// Replaces `argument` with the name of the stack of its `target`.
-pub(crate) async fn name_of(ctx: &Context<'_>, target: &Target, argument: &mut String) -> Outcome {
+async fn name_of(ctx: &Context<'_>, target: &Target, argument: &mut String) -> Outcome {
     let (identity, mut name) = match target {
         Target::Template { file, .. } => (None, default_stack_name(ctx.environment, file)?),
         Target::Directory(path) => {
@@ -372,7 +368,7 @@ async fn stack_names(ctx: &Context<'_>, client: &dyn Cluster) -> Outcome<Vec<Str
 }
 
 /// Returns the name of the only stack in the namespace.
-pub(crate) async fn only_stack_name(ctx: &Context<'_>, client: &dyn Cluster) -> Outcome<String> {
+async fn only_stack_name(ctx: &Context<'_>, client: &dyn Cluster) -> Outcome<String> {
     match &stack_names(ctx, client).await?[..] {
         [name] => Ok(name.clone()),
         [] => Err(Failure::new("no stack exists in this namespace")),

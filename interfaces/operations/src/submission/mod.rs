@@ -57,7 +57,7 @@ impl TemplateBundle {
     }
 
     /// Loads the environments and parameters for a change that keeps the stack's template.
-    pub fn without_template(ctx: &Context<'_>, inputs: &TemplateInputs) -> Outcome<Self> {
+    pub(crate) fn without_template(ctx: &Context<'_>, inputs: &TemplateInputs) -> Outcome<Self> {
         Self::without_includes(ctx, Text::new("(no template)", ""), inputs)
     }
 
@@ -286,7 +286,7 @@ fn base_directory(document: &Path) -> PathBuf {
 }
 
 /// Reads a document from a file, or from standard input if `path` is `-`.
-pub fn read_document(ctx: &Context<'_>, path: &Path, limits: &Limits) -> Outcome<Text> {
+pub(crate) fn read_document(ctx: &Context<'_>, path: &Path, limits: &Limits) -> Outcome<Text> {
     let name = path.display().to_string();
     let read = if path == Path::new("-") {
         read_bounded(ctx.terminal.input(), limits.text_bytes)

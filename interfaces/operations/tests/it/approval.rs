@@ -56,7 +56,7 @@ async fn ordinary_changes_ask_nothing() {
         .unwrap();
     project.write("shop.yaml", SHOP.replace("data", "other"));
     project.up(argument("shop.yaml")).await.unwrap();
-    project.down(no_argument()).await.unwrap();
+    project.delete("shop").await.unwrap();
     let up = "apply shop unplanned";
     assert_eq!(member.take_requests(), [up, up, up, "delete shop"]);
     assert_eq!(project.terminal.take_notices(), "");

@@ -62,7 +62,7 @@ async fn second_build_directory_selects_the_stack_and_can_protect_it() {
     drop(first);
     second.write("shop.yaml", protected());
     second.cluster.script([plan("p2", &["delete data"])]);
-    assert_fails(second.down(argument("shop")).await, "has `protect: true`");
+    assert_fails(second.delete("shop").await, "has `protect: true`");
     second.write("shop.yaml", SHOP);
     second
         .cluster
@@ -84,15 +84,15 @@ async fn deletion_by_name_honours_protection_in_the_linked_template() {
         project.destroy(argument("db").yes()).await,
         "has `protect: true`",
     );
-    assert_fails(project.down(argument("db")).await, "has `protect: true`");
+    assert_fails(project.delete("db").await, "has `protect: true`");
 
     project.write("prod/db.yaml", "resources: [");
-    let error = assert_fails(project.down(argument("db")).await, "cannot check");
+    let error = assert_fails(project.delete("db").await, "cannot check");
     assert_contains(&error, "rename");
     // The stack is not linked to the renamed file.
     fs::rename(project.path("prod/db.yaml"), project.path("db.yaml")).unwrap();
     member.script([COMMIT]);
-    project.down(argument("db")).await.unwrap();
+    project.delete("db").await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,5 +103,5 @@ async fn deletion_by_name_honours_an_unapplied_retention() {
     project
         .cluster
         .script([plan("p1", &["delete terraform_data.a"])]);
-    assert_fails(project.down(argument("app")).await, "`destroy = false`");
+    assert_fails(project.delete("app").await, "`destroy = false`");
 }

@@ -3,7 +3,6 @@
 use anneal_client::v1;
 
 use super::{Applied, KnownDrift, RepositoryReport, RootPlan, RootReport, RootResult};
-use crate::classify;
 use crate::summary::Totals;
 
 /// Precedes each of the notes that end the text of a plan.
@@ -146,9 +145,7 @@ impl RootPlan {
     /// Returns whether an apply has anything to do. Deferred blocks count, because their changes
     /// are unknown.
     pub fn has_work(&self) -> bool {
-        classify::has_changes(&self.summary)
-            || self.imports_state
-            || !self.summary.deferred.is_empty()
+        self.summary.has_changes || self.imports_state || !self.summary.deferred.is_empty()
     }
 
     /// Returns whether the plan deletes or replaces an object, or may do so.

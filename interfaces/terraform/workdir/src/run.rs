@@ -19,8 +19,7 @@ use std::{env, fs, io, panic, thread};
 use anneal_budget::{self as budget, Exhausted};
 use anneal_budget::{Budget, Limits};
 use anneal_proto::v1;
-use anneal_tf_modules::{InputValues, select_files};
-use anneal_tf_plan::Context;
+use anneal_tf_modules::select_files;
 use anneal_tf_plan_io::files::Phase;
 use anneal_tf_plan_io::providers::{PluginOptions, Requirements};
 use anneal_tf_syntax::{
@@ -168,29 +167,6 @@ pub fn identify(invocation: &Invocation, is_local: bool) -> Reported<StackIdenti
             .map_err(|errors| notify(Notice::Diagnostics(errors)))
             .ok()
     })
-}
-
-/// Loads the configuration, installs missing modules, and calls `job` with the configuration and
-/// its variables. `required_version` is ignored, because `job` applies nothing.
-///
-/// Blocks, and changes the working directory of the process until the function returns.
-///
-/// # Errors
-///
-/// Returns the diagnostics if the configuration cannot be loaded.
-pub fn inspect<T: Send>(
-    invocation: &Invocation,
-    job: impl FnOnce(Context<'_>, &InputValues) -> T + Send,
-) -> Result<T, Diagnostics> {
-    let work = || {
-        let original = env::current_dir();
-        let result = tasks::inspect(enter_with_process(invocation)?, job);
-        original.and_then(env::set_current_dir).map_err(|error| {
-            Diagnostic::error(format!("cannot return to the working directory: {error}"))
-        })?;
-        result
-    };
-    evaluate(invocation, || Some(work())).unwrap_or(Err(Diagnostics::new()))
 }
 
 /// Loads the configuration, and calls `job` with the providers that it requires. Returns `None`

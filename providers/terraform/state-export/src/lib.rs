@@ -2,6 +2,7 @@
 
 mod configuration;
 mod error;
+mod template;
 
 use std::collections::BTreeMap;
 
@@ -12,6 +13,7 @@ use serde_json::Value as Json;
 
 pub use crate::configuration::{ExportedConfiguration, ExportedVersion, is_configuration};
 pub use crate::error::Error;
+pub use crate::template::{ExportedOutput, ExportedStack};
 
 /// Terraform version recorded in new state files. It is deliberately old, so that no Terraform
 /// release treats the state as coming from a newer version.

@@ -53,7 +53,7 @@ pub(crate) struct Resume {
     preview: bool,
 
     /// Resume immediately, without refreshing the stacks
-    #[arg(long, alias = "unread", conflicts_with = "preview")]
+    #[arg(long, conflicts_with = "preview")]
     no_refresh: bool,
 
     #[command(flatten)]
@@ -156,9 +156,7 @@ impl Resume {
 /// Returns whether the cluster is still paused from `anneal cluster restore` or `recover`.
 async fn is_paused_since_restore(client: &Client) -> Outcome<bool> {
     let status = client.cluster_status(false).await.map_err(failure)?;
-    // Below feature level 4, only the id shows that the cluster was ever restored.
-    let may_be_restored = || status.paused && status.cluster_id.contains('.');
-    Ok(status.restored.unwrap_or_else(may_be_restored))
+    Ok(status.restored())
 }
 
 fn warnings(due: &[PendingAction], restored: bool) -> Vec<String> {

@@ -68,7 +68,7 @@ async fn list(ctx: &CliContext, client: &Client, namespace: Option<&str>) -> Out
     listing.close("no plans")?;
     for member in reply.unreachable {
         output::note(&format!(
-            "member {member} is unreachable or runs an older release, so its plans may be missing"
+            "member {member} is unreachable, so its plans may be missing"
         ));
     }
     Ok(())

@@ -16,7 +16,7 @@ use crate::cli::RequestTimeout;
 use crate::client_error::failure;
 use crate::context::CliContext;
 use crate::embedded::Purpose;
-use crate::exit::{Failure, Outcome};
+use crate::exit::Outcome;
 
 /// Subcommands of `anneal namespace`.
 #[derive(Debug, Subcommand)]
@@ -62,7 +62,7 @@ pub(crate) struct SetArgs {
     flags: PolicyFlags,
 
     /// Show the resulting policy and its warnings without storing the policy
-    #[arg(long = "preview", alias = "dry-run")]
+    #[arg(long = "preview")]
     dry_run: bool,
 
     /// Stop the cluster from requesting reviews of that namespace's stacks with this namespace's
@@ -154,16 +154,6 @@ async fn set(ctx: &CliContext, client: &Client, args: &SetArgs) -> Outcome {
     let current = client.get_namespace(args.target.name()).await;
     let current = current.map_err(failure)?;
     let policy = args.flags.apply_to(current.policy.unwrap_or_default());
-    let has_host_limits = |policy: &v1::NamespacePolicy| {
-        let limits = [
-            policy.max_memory_bytes,
-            policy.max_processes,
-            policy.max_storage_bytes,
-        ];
-        limits != [None; 3] || policy.max_cpus.is_some()
-    };
-    let wants_host_limits = has_host_limits(&policy);
-    let wants_plan_user = policy.plan_user.is_some();
     let request = v1::SetPolicyRequest {
         namespace: current.name,
         policy: Some(policy),
@@ -174,28 +164,6 @@ async fn set(ctx: &CliContext, client: &Client, args: &SetArgs) -> Outcome {
         dry_run: args.dry_run,
         ..Default::default()
     };
-    if wants_host_limits || wants_plan_user {
-        // An older member would store the policy without these rules.
-        let trial = v1::SetPolicyRequest {
-            dry_run: true,
-            ..request.clone()
-        };
-        let trial = client
-            .set_policy(&RequestId::fresh(), trial)
-            .await
-            .map_err(failure)?;
-        let accepted = trial.namespace.and_then(|info| info.policy);
-        let accepted = accepted.unwrap_or_default();
-        if wants_host_limits && !has_host_limits(&accepted) {
-            let message =
-                "the cluster does not support limits on memory, CPUs, processes or storage";
-            return Err(Failure::with_hint(message, "upgrade all members"));
-        }
-        if wants_plan_user && accepted.plan_user.is_none() {
-            let message = "the cluster does not support --plan-user";
-            return Err(Failure::with_hint(message, "upgrade all members"));
-        }
-    }
     let reply = client.set_policy(&RequestId::fresh(), request).await;
     let headline = if args.dry_run {
         "Dry run: this policy was not stored."

@@ -77,8 +77,7 @@ impl History {
             filter.resource = address::select(client, stack.clone(), resource).await.name;
         }
         let revisions = client.revision_plans(stack, self.read.options(), filter);
-        let mut revisions = (revisions.await.map_err(failure)?)
-            .ok_or_else(|| Failure::new("the cluster keeps no plans: upgrade its members"))?;
+        let mut revisions = revisions.await.map_err(failure)?;
         if revisions.is_empty() {
             let revision = self.revision.map(|number| format!(" {number}"));
             let resource = (self.resource.as_ref()).map(|name| format!(" that changed {name}"));

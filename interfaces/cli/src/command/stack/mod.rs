@@ -3,7 +3,6 @@
 mod approve;
 pub(crate) mod events;
 pub(crate) mod history;
-pub(crate) mod import;
 pub(crate) mod list;
 pub(crate) mod preview;
 mod resolve;
@@ -11,8 +10,7 @@ mod rollback;
 pub(crate) mod show;
 pub(crate) mod snapshot;
 pub(crate) mod submit;
-pub(super) mod tfstate;
-mod to_tfstate;
+pub(super) mod to_tfstate;
 pub(crate) mod verb;
 
 use std::time::Duration;
@@ -30,26 +28,13 @@ use crate::locate;
 /// Subcommands of `anneal stack`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Stack {
-    /// Create a stack; fails if the stack already exists. Use `anneal apply FILE` instead
-    #[command(hide = true)]
-    Create(submit::Create),
-    /// Update a stack; fails if the stack does not exist. Use `anneal apply` instead
-    #[command(hide = true)]
-    Update(submit::Update),
     /// Edit a few resources of a stack that is too large to resubmit with `anneal apply`
     Patch(submit::Patch),
-    /// Show the changes of an update. Use `anneal plan` or `anneal stack patch --preview` instead
-    #[command(hide = true)]
-    Preview(preview::Preview),
-    /// Import existing objects. Use `anneal apply` with --import or --import-state instead
-    #[command(hide = true)]
-    Import(import::Import),
     /// Move a whole stack here from Heat or another cluster, using its export
     Adopt(submit::Adopt),
     /// Export a stack and its object IDs in Heat's format
     Export(show::Export),
-    /// Delete a stack and its resources without a plan. Use `anneal destroy` instead
-    #[command(hide = true)]
+    /// Delete a stack and its resources without showing a plan
     Delete(verb::Delete),
     /// Remove a stack from Anneal without deleting its resources
     #[command(
@@ -71,9 +56,6 @@ pub(crate) enum Stack {
     Show(show::Show),
     /// List a stack's resources
     Resources(list::Resources),
-    /// Show a stack's outputs, or a single output. Use `anneal output` instead
-    #[command(hide = true)]
-    Outputs(show::Outputs),
     /// List a stack's events
     Events(events::Events),
     /// List a stack's revisions with their time and author
@@ -145,14 +127,12 @@ impl Stack {
     /// Returns the request timeout, if `--timeout` was given.
     pub(crate) fn call_timeout(&self) -> Option<Duration> {
         match self {
-            Self::Create(_) | Self::Update(_) | Self::Adopt(_) => None,
+            Self::Adopt(_) => None,
             Self::Export(export) => export.read.limit.timeout,
             Self::Abandon(abandon) => abandon.target.limit.timeout,
             Self::Suspend(suspend) => suspend.limit.timeout,
             Self::Snapshot(snapshot) => snapshot.call_timeout(),
             Self::Patch(patch) => patch.limit.timeout,
-            Self::Preview(preview) => preview.limit.timeout,
-            Self::Import(import) => import.limit.timeout,
             Self::Delete(delete) => delete.limit.timeout,
             Self::Check(check) => check.limit.timeout,
             Self::Approve(approve) => approve.limit.timeout,
@@ -160,7 +140,6 @@ impl Stack {
             Self::List(list) => list.read.limit.timeout,
             Self::Show(show) => show.read.limit.timeout,
             Self::Resources(resources) => resources.read.limit.timeout,
-            Self::Outputs(outputs) => outputs.read.limit.timeout,
             Self::Events(events) => events.read.limit.timeout,
             Self::History(history) => history.read.limit.timeout,
             Self::Watch(watch) => watch.limit.timeout,
@@ -177,12 +156,8 @@ impl Stack {
     /// Returns the template limits, if the command submits a template.
     pub(crate) fn template_limits(&self) -> Option<TemplateLimits> {
         match self {
-            Self::Create(create) => Some(create.document.inputs.limits),
-            Self::Update(update) => Some(update.inputs.limits),
             Self::Adopt(adopt) => Some(adopt.inputs.limits),
             Self::Patch(patch) => Some(patch.inputs.limits),
-            Self::Preview(preview) => Some(preview.document.inputs.limits),
-            Self::Import(import) => Some(import.tfstate_args.inputs.limits),
             _ => None,
         }
     }
@@ -191,8 +166,8 @@ impl Stack {
     async fn resolve(&mut self, ctx: &CliContext) -> Outcome {
         let target = match self {
             Self::List(_) => return locate::find_flow(ctx, None).await,
-            // These commands take the name of a stack that may not exist yet.
-            Self::Create(_) | Self::Adopt(_) | Self::Preview(_) | Self::Import(_) => return Ok(()),
+            // This command takes the name of a stack that does not exist yet.
+            Self::Adopt(_) => return Ok(()),
             Self::Delete(command)
             | Self::Abandon(verb::Abandon {
                 target: command, ..
@@ -205,14 +180,12 @@ impl Stack {
             Self::Pause(command) | Self::Resume(command) | Self::Suspend(command) => {
                 &mut command.target
             }
-            Self::Update(command) => &mut command.target,
             Self::Patch(command) => &mut command.target,
             Self::Check(command) => &mut command.target,
             Self::Approve(command) => &mut command.target,
             Self::Resolve(command) => &mut command.target,
             Self::Show(command) => &mut command.target,
             Self::Resources(command) => &mut command.target,
-            Self::Outputs(command) => &mut command.target,
             Self::Events(command) => &mut command.target,
             Self::History(command) => &mut command.target,
             Self::Watch(command) => &mut command.target,
@@ -228,11 +201,7 @@ impl Stack {
     pub(crate) async fn run(mut self, ctx: &CliContext) -> Outcome {
         self.resolve(ctx).await?;
         match self {
-            Self::Create(create) => create.run(ctx).await,
-            Self::Update(update) => update.run(ctx).await,
             Self::Patch(patch) => patch.run(ctx).await,
-            Self::Preview(preview) => preview.run(ctx).await,
-            Self::Import(import) => import.run(ctx).await,
             Self::Adopt(adopt) => adopt.run(ctx).await,
             Self::Export(export) => export.run(ctx).await,
             Self::Delete(delete) => delete.run(ctx).await,
@@ -245,7 +214,6 @@ impl Stack {
             Self::List(list) => list.run(ctx).await,
             Self::Show(show) => show.run(ctx).await,
             Self::Resources(resources) => resources.run(ctx).await,
-            Self::Outputs(outputs) => outputs.run(ctx).await,
             Self::Events(events) => events.run(ctx).await,
             Self::History(history) => history.run(ctx).await,
             Self::Watch(watch) => watch.run(ctx).await,

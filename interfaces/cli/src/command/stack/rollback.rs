@@ -32,7 +32,7 @@ pub(crate) struct Rollback {
     to: Option<u64>,
 
     /// Show the rollback's plan and the ID for --plan, without applying the plan
-    #[arg(long, alias = "dry-run", conflicts_with_all = ["wait", "plan"])]
+    #[arg(long, conflicts_with_all = ["wait", "plan"])]
     preview: bool,
 
     #[command(flatten)]

@@ -1,9 +1,9 @@
-//! `anneal stack show`, `export`, `outputs`, `graph` and `explain`: read-only views of a stack.
+//! `anneal stack show`, `export`, `graph` and `explain`: read-only views of a stack.
 
 use std::path::{self, Path, PathBuf};
 
 use anneal_client::{Client, StackName, v1};
-use anneal_tf_state_converter::export::is_configuration;
+use anneal_tf_state_export::is_configuration;
 use clap::Args;
 
 use super::{ReadArgs, StackArgs, to_tfstate};
@@ -14,7 +14,7 @@ use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::notes::inspect_stack;
 use crate::output::listing::Listing;
-use crate::output::{self, Out, dot, json, table, text};
+use crate::output::{self, Out, dot, json, table};
 
 /// Arguments of `anneal stack show`.
 #[derive(Debug, Args)]
@@ -150,95 +150,6 @@ fn warn_about_adoption(stack: &v1::Stack, export: &[u8]) {
                 "resource {name} cannot be adopted, because it has no `read` command"
             ));
         }
-    }
-}
-
-/// Arguments of `anneal stack outputs`.
-#[derive(Debug, Args)]
-#[command(
-    after_help = "With KEY, only the raw value is printed, for use in scripts. Secret values are masked \
-     unless --show-secrets is given."
-)]
-pub(crate) struct Outputs {
-    #[command(flatten)]
-    pub(super) target: StackArgs,
-
-    /// Print only the value of this output
-    key: Option<String>,
-
-    #[command(flatten)]
-    pub(crate) read: ReadArgs,
-}
-
-impl Outputs {
-    pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        ctx.with_session(Purpose::RequestOnly, async |client| {
-            let stack = ctx.stack(&self.target.stack);
-            let names: Vec<String> = self.key.iter().cloned().collect();
-            let outputs = client
-                .outputs(&stack, &names, self.read.options())
-                .await
-                .map_err(failure)?;
-            match &self.key {
-                Some(key) => self.print_one(ctx, key, outputs),
-                None => self.print_all(ctx, outputs),
-            }
-        })
-        .await
-    }
-
-    fn print_all(&self, ctx: &CliContext, outputs: Vec<v1::Output>) -> Outcome {
-        let secrets = self.read.show_secrets;
-        let mut out = Out::new();
-        match ctx.format() {
-            OutputFormat::Table if outputs.is_empty() => out.line("no outputs")?,
-            OutputFormat::Table => out.text(&table::outputs(&outputs, secrets))?,
-            OutputFormat::Json => out.outputs(outputs, secrets)?,
-        }
-        out.finish()
-    }
-
-    fn print_one(&self, ctx: &CliContext, key: &str, outputs: Vec<v1::Output>) -> Outcome {
-        let secrets = self.read.show_secrets;
-        let Some(output) = outputs.into_iter().find(|output| output.name == key) else {
-            return Err(Failure::with_hint(
-                format!("stack {} has no output {key}", self.target.stack),
-                format!(
-                    "to list the outputs, run `anneal output --stack {}`",
-                    self.target.stack
-                ),
-            ));
-        };
-        if !output.error.is_empty() {
-            let (key, reason) = (text::cell(key), text::indented(&output.error, 2));
-            return Err(Failure::new(format!("output {key} has no value: {reason}")));
-        }
-        // Sensitive outputs, such as random strings, are masked in tables but not in JSON.
-        let is_secret = output.hidden || (output.sensitive && ctx.format() == OutputFormat::Table);
-        let mut out = Out::new();
-        match ctx.format() {
-            OutputFormat::Table if output::is_interactive() => {
-                out.line(&table::output_value(&output, secrets))?;
-            }
-            // The output is not a terminal, so write the exact bytes of the value, including any
-            // control characters.
-            OutputFormat::Table => {
-                out.bytes(table::output_value(&output, secrets).as_bytes())?;
-                out.line("")?;
-            }
-            OutputFormat::Json => {
-                let value = json::outputs(vec![output], secrets).remove(key);
-                out.json(&value)?;
-            }
-        }
-        out.finish()?;
-        if is_secret && !secrets {
-            output::note(
-                "note: this output is secret and was masked; use --show-secrets to print its \
-                 value",
-            );
-        }
-        Ok(())
     }
 }
 

@@ -6,12 +6,11 @@ use std::path::Path;
 use anneal_atomic_file::{Durability, Options};
 use anneal_client::v1;
 use anneal_terraform::state_file::StateFile;
-use anneal_tf_state_converter::export::{
-    ExportedConfiguration, ExportedStack, is_configuration, overwrite_conflict, state,
+use anneal_tf_state_export::{
+    ExportedConfiguration, ExportedOutput, ExportedStack, is_configuration,
 };
 use serde_json::Value as Json;
 
-use super::tfstate::conversion_failure;
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out};
 
@@ -26,14 +25,21 @@ pub(super) fn export(exported: &[u8], outputs: Vec<v1::Output>, to: &Path) -> Ou
     }
     let exported: Json = serde_json::from_slice(exported)
         .map_err(|error| Failure::new(format!("cannot parse the member's response: {error}")))?;
-    let stack = ExportedStack::read(&exported).map_err(conversion_failure)?;
-    let previous = read_previous(to, |previous| overwrite_conflict(&stack, previous))?;
+    let stack = ExportedStack::read(&exported).map_err(export_failure)?;
+    let previous = read_previous(to, |previous| stack.overwrite_conflict(previous))?;
     let has_previous = previous.is_some();
-    write(
-        &state(&stack, outputs, previous).map_err(conversion_failure)?,
-        to,
-        has_previous,
-    )?;
+    let outputs = outputs
+        .into_iter()
+        .filter(|output| output.error.is_empty())
+        .map(|output| ExportedOutput {
+            name: output.name,
+            json: output.json,
+            is_hidden: output.hidden,
+        });
+    let state = stack
+        .to_state(outputs.collect(), previous)
+        .map_err(export_failure)?;
+    write(&state, to, has_previous)?;
     if !stack.skipped.is_empty() {
         output::note(&format!(
             "note: skipped resources that do not belong to a Terraform provider: {}",
@@ -42,6 +48,10 @@ pub(super) fn export(exported: &[u8], outputs: Vec<v1::Output>, to: &Path) -> Ou
     }
     output::note(STILL_MANAGED);
     Ok(())
+}
+
+pub(crate) fn export_failure(error: anneal_tf_state_export::Error) -> Failure {
+    Failure::with_hint(error.message, error.hint)
 }
 
 /// Fails if the stack `name` was created from a Terraform configuration. Such a stack has no
@@ -58,7 +68,7 @@ pub(super) fn require_template(exported: &[u8], name: &str) -> Outcome {
 
 /// Like [`export`], for a stack that was applied from a Terraform configuration.
 fn export_configuration(exported: &[u8], to: &Path) -> Outcome {
-    let mut stack = ExportedConfiguration::read(exported).map_err(conversion_failure)?;
+    let mut stack = ExportedConfiguration::read(exported).map_err(export_failure)?;
     let previous = read_previous(to, |previous| stack.overwrite_conflict(previous))?;
     let has_previous = previous.is_some();
     let unknown = std::mem::take(&mut stack.unknown_outputs);

@@ -46,7 +46,6 @@ impl Delete {
             &ctx.operations(),
             &session,
             &stack,
-            None,
             self.base.base_revision,
             wait_mode,
         )
@@ -454,8 +453,7 @@ async fn interrupted_stack(session: &Session, stack: &StackName) -> Outcome<Opti
 
 /// Lists the stack's actions that are waiting for an operator's approval.
 ///
-/// Calls `list_held` only if the stack reports such actions. Older members lack that RPC, but
-/// always report a count of 0.
+/// Calls `list_held` only if the stack reports such actions.
 async fn held_actions(client: &Client, stack: &StackName) -> Outcome<Vec<v1::HeldAction>> {
     let current = client.show_stack(stack, Read::default()).await;
     match current.map_err(failure)?.held {

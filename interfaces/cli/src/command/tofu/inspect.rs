@@ -6,7 +6,7 @@ use std::path::Path;
 use anneal_client::{Read, StackName};
 use anneal_tf_compatible_cli::command::{Inspect, Shown};
 use anneal_tf_modules::address::InstanceAddress;
-use anneal_tf_state_converter::export::{ExportedConfiguration, is_configuration};
+use anneal_tf_state_export::{ExportedConfiguration, is_configuration};
 use anneal_tf_workdir::run::is_configuration as is_root_module;
 use anneal_tf_workdir::run::state::{self, Format, StateFile};
 use anneal_tf_workdir::run::{Invocation, modules, providers, state_location};
@@ -14,7 +14,7 @@ use tokio::task::block_in_place;
 
 use super::{Tofu, print, write};
 use crate::client_error::failure;
-use crate::command::stack::tfstate::conversion_failure;
+use crate::command::stack::to_tfstate::export_failure;
 use crate::context::Session;
 use crate::embedded::Purpose;
 use crate::exit::{FAILURE, Failure, Outcome};
@@ -182,7 +182,7 @@ async fn with_data_sources(tofu: &Tofu<'_>) -> Outcome<Option<(StateFile, Vec<In
         return Ok(None);
     };
     let (mut stack, pending) =
-        ExportedConfiguration::read_recorded(&exported).map_err(conversion_failure)?;
+        ExportedConfiguration::read_recorded(&exported).map_err(export_failure)?;
     for address in pending {
         output::note(&format!(
             "warning: {address} is omitted, because the result of its creation is not known yet"
@@ -198,7 +198,7 @@ async fn pull(tofu: &Tofu<'_>) -> Outcome {
     let Some((exported, serial)) = export(tofu).await? else {
         return Ok(());
     };
-    let stack = ExportedConfiguration::read(&exported).map_err(conversion_failure)?;
+    let stack = ExportedConfiguration::read(&exported).map_err(export_failure)?;
     let before = predecessor(tofu, &stack).await.unwrap_or_else(|reason| {
         output::note(&format!(
             "warning: this state has its own lineage, so `state push` cannot replace Terraform's \

@@ -3,13 +3,13 @@
 use anneal_operations::plan::directory::change::Change;
 use anneal_operations::select::configuration::find_stack;
 use anneal_tf_compatible_cli::push::{self, Succession};
-use anneal_tf_state_converter::export::ExportedConfiguration;
+use anneal_tf_state_export::ExportedConfiguration;
 use anneal_tf_workdir::backend::LOCK_WAIT_NOTE;
 use anneal_tf_workdir::origin::{has_imported_lineage, is_current_publication};
 use anneal_tf_workdir::run::state::StateFile;
 
 use super::inspect::export_of;
-use crate::command::stack::tfstate::conversion_failure;
+use crate::command::stack::to_tfstate::export_failure;
 use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
@@ -87,14 +87,10 @@ async fn stack_state(
 ) -> Outcome<StateFile> {
     let name = change.request.stack();
     let (exported, _) = export_of(session, &name).await?;
-    let (objects, _) =
-        ExportedConfiguration::read_recorded(&exported).map_err(conversion_failure)?;
-    let version = objects.version.ok_or_else(|| {
-        Failure::with_hint(
-            "the cluster does not support `state push`",
-            "upgrade every member, and run `anneal cluster upgrade`",
-        )
-    })?;
+    let (objects, _) = ExportedConfiguration::read_recorded(&exported).map_err(export_failure)?;
+    let version = objects
+        .version
+        .ok_or_else(|| Failure::new("the member's response lacks the version of the state"))?;
     // The push fails if the stack has a later revision, so `stack` describes the exported one.
     change.request.header.base_revision = Some(version.revision);
     let stack = find_stack(&session.client, &name)

@@ -1,6 +1,6 @@
 //! Evaluates the `check` blocks of a configuration after an apply.
 
-use anneal_client::{ConfigurationRequest, v1};
+use anneal_client::ConfigurationRequest;
 use anneal_report::exit::Outcome;
 
 use crate::context::Context;
@@ -28,22 +28,10 @@ pub(super) async fn report(
     }
     let planned = session.cluster().plan_configuration(&request, None);
     match session.unless_interrupted(planned).await? {
-        Ok(mut plan) => {
-            // Release 0.4.0 computes an ordinary plan, with all its warnings.
-            if plan.summary.checks() == v1::CheckOutcome::Unspecified {
-                (plan.summary.warnings).retain(|warning| belongs_to(warning, checks));
-            }
-            ctx.notify(Notice::PlanWarnings(&plan.summary.warnings));
-        }
+        Ok(plan) => ctx.notify(Notice::PlanWarnings(&plan.summary.warnings)),
         Err(error) => ctx.warn(&format!(
             "the changes were applied, but the `check` blocks could not be evaluated: {error}"
         )),
     }
     Ok(())
-}
-
-/// Returns whether `warning` is about one of `checks`, in any module.
-fn belongs_to(warning: &v1::Problem, checks: &[String]) -> bool {
-    let mut modules = (checks.iter()).filter_map(|check| warning.field.strip_suffix(check));
-    modules.any(|module| module.is_empty() || module.ends_with('.'))
 }

@@ -32,7 +32,7 @@ pub fn text_of(plan: &ConfigurationPlan, shows_sensitive: bool) -> Outcome<&[u8]
     } else {
         Failure::with_hint(
             "-show-sensitive is not available for this plan, which an older release computed",
-            "nothing was changed; omit the flag, or upgrade the members and plan again",
+            "nothing was changed; omit the flag, or plan again",
         )
     })
 }

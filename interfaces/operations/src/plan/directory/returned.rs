@@ -134,15 +134,8 @@ impl ReturnedFiles {
             Ok(files) => Ok(Some(files)),
             Err(Error::NotFound(_)) => Ok(Some(v1::GeneratedFilesReply::default())),
             Err(error @ Error::Unavailable(_)) => Err(failure(error)),
-            // A cluster of an earlier release has never returned files.
             Err(error) => {
-                let reason = Some(error.to_string()).filter(|reason| !reason.is_empty());
-                let reason = reason
-                    .as_deref()
-                    .unwrap_or("its release cannot return them");
-                ctx.warn(&format!(
-                    "the generated files stay on the cluster: {reason}"
-                ));
+                ctx.warn(&format!("the generated files stay on the cluster: {error}"));
                 Ok(None)
             }
         }

@@ -39,23 +39,6 @@ pub(crate) async fn check_review(
     check_backend_unchanged(ctx, client, &origin, &header).await
 }
 
-/// Fails early if the plan of `message` is already stale. The requester needs no checkout, because
-/// the apply repeats the check.
-pub(crate) async fn check_request(
-    ctx: &Context<'_>,
-    client: &dyn Cluster,
-    message: &v1::CreateReviewRequest,
-) -> Outcome {
-    let header = (message.submission.as_ref()).and_then(|whole| whole.header.as_ref());
-    let Some(header) = header.filter(|header| !precondition(header).is_empty()) else {
-        return Ok(());
-    };
-    match origin_in_working_directory(ctx, header, "the file") {
-        Ok(origin) => check_backend_unchanged(ctx, client, &origin, header).await,
-        Err(_) => Ok(()),
-    }
-}
-
 /// Uses only the working directory, because the plan's author must not choose which files another
 /// user's credentials are used with.
 fn origin_in_working_directory(

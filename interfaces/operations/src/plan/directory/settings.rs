@@ -26,7 +26,6 @@ pub(crate) fn run_settings(
         excludes: flags.excludes.read(ctx.environment)?,
         refresh_only: args.refresh_only,
         skip_refresh: args.refresh == Some(false),
-        hides_sensitive_output: ctx.compatible.is_some(),
         passed: credentials.map(v1::PassedCredentials::given_names),
         cluster_credentials: flags.credentials.choice.into(),
         clean_workdir: cleans_workdir(ctx, flags),

@@ -5,7 +5,6 @@ mod directory;
 use std::path::PathBuf;
 
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, v1};
-use anneal_report::classify::has_changes;
 use anneal_report::exit::{Failure, Outcome, unsupported_terraform_json};
 
 use super::directory::change::Change;
@@ -61,7 +60,7 @@ pub enum Planned {
 impl Planned {
     pub fn has_changes(&self) -> bool {
         match self {
-            Self::Template { plan, .. } => has_changes(&plan.summary),
+            Self::Template { plan, .. } => plan.has_changes(),
             Self::Configuration { plan, .. } => plan.summary.has_changes,
             Self::Review(details) => {
                 let summary = details.plan.as_ref().and_then(|it| it.summary.as_ref());

@@ -5,12 +5,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anneal_operations::Environment;
-use anneal_operations::apply::delete::Down;
+use anneal_operations::apply::delete::delete;
 use anneal_operations::apply::driver::Driver;
 use anneal_operations::apply::run::Apply;
 use anneal_operations::apply::unplanned;
 use anneal_operations::context::{Compatible, Context, Format};
 use anneal_operations::note::Note;
+use anneal_operations::options::WaitMode;
 use anneal_operations::plan::run::{Plan, Planned};
 use anneal_operations::session::Purpose;
 use anneal_report::exit::Outcome;
@@ -185,14 +186,15 @@ impl Project {
         outcome
     }
 
-    pub(crate) async fn down(&self, arguments: Arguments) -> Outcome {
-        let down = Down {
-            name: arguments.argument,
-            file: arguments.change.file,
-            base_revision: None,
-            execution: arguments.execution,
-        };
-        Box::pin(down.run(&self.context(&self.note()))).await
+    /// Runs the steps of `anneal stack delete NAME --wait`.
+    pub(crate) async fn delete(&self, name: &str) -> Outcome {
+        let note = self.note();
+        let ctx = &self.context(&note);
+        let session = ctx.connector.open(Purpose::ChangeThenExecute).await?;
+        let stack = ctx.stack(name);
+        let outcome = Box::pin(delete(ctx, &*session, &stack, None, WaitMode::Unlimited)).await;
+        session.close().await;
+        outcome
     }
 }
 

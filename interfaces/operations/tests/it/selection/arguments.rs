@@ -62,18 +62,6 @@ async fn destroy_never_guesses_a_stack_in_a_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn down_accepts_the_name_of_a_directorys_own_stack() {
-    let project = Project::new(&[("net/main.tf", MAIN), ("other/main.tf", MAIN)]);
-    assert_eq!(project.deploy(argument("net")).await, "net");
-    project.cluster.script([COMMIT]);
-    project.down(argument("net")).await.unwrap();
-    assert_eq!(project.cluster.take_requests(), ["delete net"]);
-
-    project.deploy(argument("other").stack("net")).await;
-    assert_fails(project.down(argument("net")).await, "nothing was deleted");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn any_file_or_standard_input_is_a_template_unless_a_stack_has_that_name() {
     let mut project = Project::new(&[("shop.yaml", SHOP), ("shop.template", SHOP)]);
     assert_fails(

@@ -52,7 +52,7 @@ async fn local_state_refuses_a_template_that_was_applied_on_a_cluster() {
         "set ANNEAL_ENDPOINTS=",
     );
     assert!(!local.local_state.exists());
-    job.down(argument("shop")).await.unwrap();
+    job.delete("shop").await.unwrap();
     local
         .local_state
         .member

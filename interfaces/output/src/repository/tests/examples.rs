@@ -53,6 +53,7 @@ pub(super) fn plan(actions: &[(&str, &str)], mut value: &str) -> RootPlan {
             _ => (&mut plan.summary.delete, "will be destroyed"),
         };
         *count += 1;
+        plan.summary.has_changes = true;
         plan.text += &format!(
             "\n  # {address} {outcome}\n  ~ resource {{\n      ~ size = \"small\" -> \"{value}\"\n    }}\n"
         );

@@ -39,7 +39,7 @@ impl TemplateIdentity {
     pub fn of(environment: &Environment, file: &Path) -> io::Result<Self> {
         let file = environment.absolute(file)?;
         let parent = file.parent().unwrap_or(&file);
-        // `anneal down -f FILE` accepts a file that no longer exists.
+        // A stack outlives its template, so the directory may no longer exist.
         let directory = parent.canonicalize().unwrap_or_else(|_| parent.into());
         let file = directory.join(file.file_name().unwrap_or_default());
         let mut location = file.display().to_string();

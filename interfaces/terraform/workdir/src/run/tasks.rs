@@ -6,8 +6,8 @@ use std::io::Write as _;
 use std::mem;
 
 use anneal_budget as budget;
-use anneal_tf_modules::{Config, InputValues};
-use anneal_tf_plan::{Context, Options};
+use anneal_tf_modules::Config;
+use anneal_tf_plan::Options;
 use anneal_tf_syntax::{Diagnostic, Diagnostics, has_errors, printable};
 
 use super::session::Session;
@@ -150,20 +150,6 @@ pub(super) fn console(
         Ok(false) => Ok(Status::Failed),
         Err(error) => Err(Diagnostic::error(format!("the console failed: {error}")).into()),
     }
-}
-
-pub(super) fn inspect<T>(
-    mut session: Session<'_>,
-    job: impl FnOnce(Context<'_>, &InputValues) -> T,
-) -> Result<T, Diagnostics> {
-    session.checks_required_version = false;
-    let (host, mut diagnostics) = (session.host(Phase::Plan), Diagnostics::new());
-    let Ok((loaded, ..)) = session.load(&host, false, &mut diagnostics) else {
-        return Err(diagnostics);
-    };
-    let plugins = plugins(&session, &loaded.config, &mut diagnostics)?;
-    let context = session.context(&loaded.config, &plugins, &host);
-    Ok(job(context, &loaded.inputs))
 }
 
 fn plugins(

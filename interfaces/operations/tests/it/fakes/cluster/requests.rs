@@ -200,10 +200,6 @@ impl Cluster for FakeCluster {
         unexpected()
     }
 
-    async fn preview_import(&self, _: &ResourceName, _: &str) -> Result<v1::CheckReply> {
-        unexpected()
-    }
-
     async fn create_review(&self, _: v1::CreateReviewRequest) -> Result<v1::ReviewDetails> {
         unexpected()
     }

@@ -1,9 +1,10 @@
-//! Converts a stack's Terraform-backed resources into the state file of an equivalent Terraform
-//! configuration.
+//! Converts the Terraform-backed resources of a template's stack into the state file of an
+//! equivalent Terraform configuration.
+
+mod addresses;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_client::v1;
 use anneal_terraform::PortableState;
 use anneal_terraform::state_file::{
     AddressParts, Instance, Output, Provider, Resource, StateFile, raw,
@@ -11,83 +12,17 @@ use anneal_terraform::state_file::{
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
-use crate::Error;
-use crate::addresses;
-pub use anneal_tf_state_export::{ExportedConfiguration, is_configuration};
-use anneal_tf_state_export::{TERRAFORM_VERSION, conflict, lineage, stored_instance};
+use crate::{Error, TERRAFORM_VERSION, conflict, lineage, stored_instance};
 
 /// Terraform's built-in resource type, which has no provider plugin.
 const BUILT_IN_TYPE: &str = "terraform_data";
 
-/// Builds the state file for an exported stack. If `before` is given, the result is the next
-/// version of that state, and keeps the entries that only Terraform knows about.
-///
-/// # Errors
-///
-/// Returns an error if an object's stored state is not valid JSON.
-pub fn state(
-    stack: &ExportedStack,
-    outputs: Vec<v1::Output>,
-    before: Option<StateFile>,
-) -> Result<StateFile, Error> {
-    let mut previous = PreviousState::of(before);
-    let mut resources: BTreeMap<String, Resource> = BTreeMap::new();
-    for (name, object) in &stack.managed {
-        let instance = stack.instance(name, object, &mut previous)?;
-        let block = resources.entry(addresses::block_of(&object.parts));
-        block
-            .or_insert_with(|| object.block())
-            .instances
-            .push(instance);
-    }
-    let mut state = previous.into_next_state(lineage(&stack.id));
-    for output in outputs {
-        let value: Json = serde_json::from_str(&output.json).unwrap_or_default();
-        let has_value = output.error.is_empty() && !value.is_null();
-        let Some(text) = raw(output.json).ok().filter(|_| has_value) else {
-            continue;
-        };
-        let before = state.outputs.get(&output.name);
-        // A type inferred from JSON is imprecise, because lists, sets and tuples all look like
-        // arrays. If the old and new values have the same structure, reuse the type from the
-        // previous state.
-        let same_shape = before
-            .filter(|before| terraform_type(&before.rounded_value()) == terraform_type(&value));
-        let now = Output {
-            kind: same_shape.map_or_else(|| terraform_type(&value), |before| before.kind.clone()),
-            sensitive: before.map_or(output.hidden, |before| {
-                before.sensitive || (output.hidden && before.rounded_value() != value)
-            }),
-            value: text,
-        };
-        state.outputs.insert(output.name, now);
-    }
-    for resource in resources.into_values() {
-        let is_same_block = |it: &&mut Resource| {
-            it.mode == resource.mode
-                && it.address() == resource.address()
-                && it.module == resource.module
-        };
-        match state.resources.iter_mut().find(is_same_block) {
-            // The previous state still has an entry for this `resource` block, to track a replaced
-            // object that awaits deletion. Add the exported instances to that entry.
-            Some(known) => known.instances.extend(resource.instances),
-            None => state.resources.push(resource),
-        }
-    }
-    Ok(state)
-}
-
-/// Checks whether overwriting the state `before` with the exported stack would make Terraform lose
-/// track of objects. If so, returns the reason.
-pub fn overwrite_conflict(stack: &ExportedStack, before: &StateFile) -> Option<String> {
-    let stack_ids = stack.managed.values();
-    let stack_ids = stack_ids.map(|it| (it.parts.address(), it.values()["id"].clone()));
-    let replaced = before.resources.iter();
-    conflict(
-        &stack_ids.collect(),
-        replaced.filter(|it| it.kind != BUILT_IN_TYPE),
-    )
+/// An output of the exported stack that has a value.
+pub struct ExportedOutput {
+    pub name: String,
+    pub json: String,
+    /// Whether the value derives from a secret.
+    pub is_hidden: bool,
 }
 
 /// Compiled information about a resource, from its `terraform` field in the export.
@@ -168,6 +103,80 @@ impl ExportedStack {
         Ok(stack)
     }
 
+    /// Builds the state file for the stack. If `before` is given, the result is the next version of
+    /// that state, and keeps the entries that only Terraform knows about.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if an object's stored state is not valid JSON.
+    pub fn to_state(
+        &self,
+        outputs: Vec<ExportedOutput>,
+        before: Option<StateFile>,
+    ) -> Result<StateFile, Error> {
+        let mut previous = PreviousState::of(before);
+        let mut resources: BTreeMap<String, Resource> = BTreeMap::new();
+        for (name, object) in &self.managed {
+            let instance = self.instance(name, object, &mut previous)?;
+            let block = resources.entry(addresses::block_of(&object.parts));
+            block
+                .or_insert_with(|| object.block())
+                .instances
+                .push(instance);
+        }
+        let mut state = previous.into_next_state(lineage(&self.id));
+        for output in outputs {
+            let value: Json = serde_json::from_str(&output.json).unwrap_or_default();
+            if value.is_null() {
+                continue;
+            }
+            let Ok(text) = raw(output.json) else {
+                continue;
+            };
+            let before = state.outputs.get(&output.name);
+            // A type inferred from JSON is imprecise, because lists, sets and tuples all look like
+            // arrays. If the old and new values have the same structure, reuse the type from the
+            // previous state.
+            let same_shape = before
+                .filter(|before| terraform_type(&before.rounded_value()) == terraform_type(&value));
+            let now = Output {
+                kind: same_shape
+                    .map_or_else(|| terraform_type(&value), |before| before.kind.clone()),
+                sensitive: before.map_or(output.is_hidden, |before| {
+                    before.sensitive || (output.is_hidden && before.rounded_value() != value)
+                }),
+                value: text,
+            };
+            state.outputs.insert(output.name, now);
+        }
+        for resource in resources.into_values() {
+            let is_same_block = |it: &&mut Resource| {
+                it.mode == resource.mode
+                    && it.address() == resource.address()
+                    && it.module == resource.module
+            };
+            match state.resources.iter_mut().find(is_same_block) {
+                // The previous state still has an entry for this `resource` block, to track a replaced
+                // object that awaits deletion. Add the exported instances to that entry.
+                Some(known) => known.instances.extend(resource.instances),
+                None => state.resources.push(resource),
+            }
+        }
+        Ok(state)
+    }
+
+    /// Checks whether overwriting the state `before` with the stack would make Terraform lose track
+    /// of objects. If so, returns the reason.
+    pub fn overwrite_conflict(&self, before: &StateFile) -> Option<String> {
+        let stack_ids = self.managed.values();
+        let stack_ids = stack_ids.map(|it| (it.parts.address(), it.values()["id"].clone()));
+        let replaced = before.resources.iter();
+        conflict(
+            &stack_ids.collect(),
+            replaced.filter(|it| it.kind != BUILT_IN_TYPE),
+        )
+    }
+
     fn add(&mut self, name: &str, type_name: &str, data: &Json) -> Result<(), Error> {
         let info = self.resource_info.get(name);
         // Skip objects that the stack only reads. Terraform would otherwise own them, and
@@ -182,10 +191,9 @@ impl ExportedStack {
         };
         let found = info.and_then(|it| Some((it, it.provider.as_ref()?, it.source.as_ref()?)));
         let Some((info, provider, source)) = found else {
-            return Err(Error::with_hint(
-                format!("cannot export {name}: the member did not report its provider"),
-                "upgrade the members to the same version as this CLI, and export again",
-            ));
+            return Err(Error::new(format!(
+                "cannot export {name}: the member did not report its provider"
+            )));
         };
         let object = ManagedObject {
             parts: addresses::address_of(name, type_name, info.address.as_deref()),

@@ -6,12 +6,11 @@ use std::mem::discriminant;
 
 use anneal_terraform::state_file::{AddressParts, Provider, address};
 
-use crate::ADDRESS_KEY;
 use crate::Error;
 
 /// Returns a resource's Terraform address. Uses `declared`, the address in the resource's metadata,
 /// if that address has the resource type `type_name`. Otherwise derives an address from `name`.
-pub(crate) fn address_of(name: &str, type_name: &str, declared: Option<&str>) -> AddressParts {
+pub(super) fn address_of(name: &str, type_name: &str, declared: Option<&str>) -> AddressParts {
     let declared = declared.and_then(AddressParts::parse);
     declared
         .filter(|it| it.kind == type_name)
@@ -38,7 +37,7 @@ pub(crate) fn address_of(name: &str, type_name: &str, declared: Option<&str>) ->
 }
 
 /// Returns the address of the `resource` block that an instance belongs to.
-pub(crate) fn block_of(parts: &AddressParts) -> String {
+pub(super) fn block_of(parts: &AddressParts) -> String {
     address(parts.module.as_deref(), &parts.kind, &parts.name, None)
 }
 
@@ -48,7 +47,7 @@ pub(crate) fn block_of(parts: &AddressParts) -> String {
 /// # Errors
 ///
 /// Returns an error that lists every pair of conflicting resources.
-pub(crate) fn check<'a>(
+pub(super) fn check<'a>(
     all: impl Iterator<Item = (&'a str, &'a AddressParts, &'a Provider)>,
 ) -> Result<(), Error> {
     let (mut instances, mut blocks) = (BTreeMap::new(), BTreeMap::new());
@@ -83,8 +82,7 @@ pub(crate) fn check<'a>(
             "cannot export the stack as a Terraform state: {}",
             conflicts.join("; ")
         ),
-        format!(
-            "give each resource its own address with `metadata: {{ {ADDRESS_KEY}: TYPE.NAME }}`, and update the stack"
-        ),
+        "give each resource its own address with `metadata: { terraform: TYPE.NAME }`, and update \
+         the stack",
     ))
 }
