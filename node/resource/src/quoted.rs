@@ -41,22 +41,17 @@ pub fn among(values: &[Value]) -> Vec<String> {
         .unwrap_or_default()
 }
 
-/// Adds the list of the `secrets` that the public `values` quote. Without `can_list`, which needs
-/// `Feature::QuotedSecrets`, marks those values instead.
-pub fn record(values: &mut Vec<Value>, secrets: &SecretSet, can_list: bool) {
+/// Adds the list of the `secrets` that the public `values` quote.
+pub fn record(values: &mut Vec<Value>, secrets: &SecretSet) {
     if secrets.is_empty() {
         return;
     }
     let mut quoted = BTreeSet::new();
-    for value in values.iter_mut().filter(|value| !value.sensitive) {
-        let found = find(
-            &serde_json::from_slice(&value.bytes).unwrap_or_default(),
-            secrets,
-        );
-        value.sensitive = !can_list && !found.is_empty();
-        quoted.extend(found);
+    for value in values.iter().filter(|value| !value.sensitive) {
+        let value = serde_json::from_slice(&value.bytes).unwrap_or_default();
+        quoted.extend(find(&value, secrets));
     }
-    if can_list && !quoted.is_empty() {
+    if !quoted.is_empty() {
         let name = Some(Rows::QUOTED_ATTRIBUTE);
         values.push(reported_value(name, &json!(quoted), true));
     }
@@ -81,7 +76,8 @@ pub fn find(value: &Json, secrets: &SecretSet) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn recorded(can_list: bool) -> Vec<Value> {
+    #[test]
+    fn value_that_quotes_a_secret_stays_public() {
         let mut values = vec![
             reported_value(Some("host"), &json!(["orders.db"]), false),
             reported_value(Some("pins"), &json!({ "swordfish": 4321 }), false),
@@ -89,21 +85,9 @@ mod tests {
             reported_value(Some("token"), &json!("hunter2"), true),
         ];
         let secrets = SecretSet::from_iter(["orders", "swordfish", "4321", "hunter2", "unused"]);
-        record(&mut values, &secrets, can_list);
-        values
-    }
-
-    #[test]
-    fn value_that_quotes_a_secret_stays_public() {
-        let values = recorded(true);
+        record(&mut values, &secrets);
         let marks = Vec::from_iter(values.iter().map(|value| value.sensitive));
         assert_eq!(marks, [false, false, false, true, true]);
         assert_eq!(among(&values), ["4321", "orders", "swordfish"]);
-    }
-
-    #[test]
-    fn value_is_marked_while_older_members_cannot_read_the_list() {
-        let marks = Vec::from_iter(recorded(false).iter().map(|value| value.sensitive));
-        assert_eq!(marks, [true, true, false, true]);
     }
 }

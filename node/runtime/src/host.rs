@@ -95,11 +95,7 @@ impl Host {
             let mut engines = machine.engines();
             engines.any(|engine| *engine.row.host == **unhashed)
         });
-        // Anneal's first release uses the unhashed machine id as the host id. A cluster at feature
-        // level 0 can still be downgraded to that release. Use the unhashed id in that case, so
-        // that the host id survives a downgrade.
-        let may_downgrade = replica.level().get() == 0 && hashed(unhashed) == self.id;
-        if is_known || may_downgrade {
+        if is_known {
             Ok(unhashed.clone())
         } else {
             Ok(self.id.clone())

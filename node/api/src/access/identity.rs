@@ -40,7 +40,7 @@ pub(crate) struct Identity {
     pub(crate) token_created_ms: u64,
     #[prost(bool, tag = "4")]
     pub(crate) is_cluster_admin: bool,
-    /// Absent if a member of release 0.4.0 or earlier has forwarded the request.
+    /// Absent if the cluster acts on its own, or on behalf of a review's author.
     #[prost(message, optional, boxed, tag = "5")]
     pub(crate) credential: Option<Box<v1::StoredCredential>>,
 }
@@ -62,6 +62,11 @@ impl Identity {
         let value = MetadataValue::from_bytes(&identity.encode_to_vec());
         request.metadata_mut().insert_bin(FORWARDED_IDENTITY, value);
         Ok(identity)
+    }
+
+    /// Returns the roles of the caller's credential.
+    pub(crate) fn grants(&self) -> &[v1::Grant] {
+        self.credential.as_ref().map_or(&[], |it| &it.grants)
     }
 
     /// Returns whom issued tokens name. Only the cluster's own key is that word.

@@ -15,7 +15,7 @@ use std::{
 
 use anneal_changes::submission::read_parameters;
 use anneal_definition::Delegated;
-use anneal_statemachine::{StateMachine, level::Feature};
+use anneal_statemachine::StateMachine;
 use anneal_store::{cluster_id::descends_from, replica::Replica};
 use tokio::{task::spawn_blocking, time::sleep};
 
@@ -100,10 +100,7 @@ pub async fn run(replica: Replica, identities: Arc<dyn Identities>) {
     loop {
         sleep(MIN_SWEEP_INTERVAL).await;
         let is_leader = replica.leadership().borrow().leading().is_some();
-        let is_enabled = replica.read(|state| {
-            !state.is_paused() && state.feature_level() >= Feature::HeatTenants.since()
-        });
-        if !is_leader || !is_enabled {
+        if !is_leader || replica.read(StateMachine::is_paused) {
             last_sweep = None;
             replica.alarms().clear(ALARM);
             continue;

@@ -8,7 +8,6 @@ use anneal_statemachine::{
     access::{Grant, Revocation, Role, Token},
     command::CommandKind,
     digest::Digest,
-    level::Feature,
 };
 use anneal_telemetry::clock::now_ms;
 use tonic::{Request, Response, Status};
@@ -103,12 +102,6 @@ impl Access for Api {
         check_may_grant(&caller, &grants)?;
         let creator = Identity::attach(&self.replica, &mut request)?;
         let message = on_leader!(self, request, AccessClient, create_token);
-        begin_read(&self.replica, false).await?;
-        let level = self.replica.read(|state| state.feature_level());
-        let has_reviews = level >= Feature::Namespaces.since();
-        if !has_reviews && grants.iter().any(|grant| grant.role == Role::Planner) {
-            return Err(planner_needs_upgrade());
-        }
         let created_ms = now_ms();
         let expires_ms = match message.lifetime_ms {
             0 => None,
@@ -123,7 +116,7 @@ impl Access for Api {
             created_ms,
             expires_ms,
             created_by: author(&message.by).map_err(to_status)?,
-            owner: (has_reviews && !creator.is_cluster_admin).then(|| creator.key.into()),
+            owner: (!creator.is_cluster_admin).then(|| creator.key.into()),
         };
         let request = request_id(&message.request_id).map_err(to_status)?;
         self.commit(CommandKind::CreateToken { request, token })
@@ -230,12 +223,6 @@ fn check_may_grant(caller: &Caller, grants: &[Grant]) -> Result<(), Status> {
         "permission denied for {name}: creating or revoking a token requires the admin role \
          in every namespace that the token covers"
     )))
-}
-
-pub(super) fn planner_needs_upgrade() -> Status {
-    let message = "the planner role requires a higher cluster feature level: run `anneal cluster \
-                   upgrade` first";
-    invalid_argument(message.to_owned())
 }
 
 fn validate_name(name: &str) -> Result<&str, Status> {

@@ -3,12 +3,10 @@
 //! Only the member that authenticates the caller has the caller's token. That member obtains the
 //! credentials, and forwards them to the leader with the request.
 
-use anneal_changes::submission::{
-    StackReader as _, SubmitError, namespace, values::stored_delegation,
-};
+use anneal_changes::submission::{StackReader as _, namespace, values::stored_delegation};
 use anneal_definition::Delegated;
 use anneal_proto::v1;
-use anneal_statemachine::{StateMachine, access::Role, id::Text, level::Feature};
+use anneal_statemachine::{access::Role, id::Text};
 use tonic::{Request, Status, metadata::MetadataValue};
 
 use super::{Api, reads::begin_read};
@@ -51,15 +49,6 @@ impl Api {
                  token issued by this cluster",
             ));
         }
-        if self.replica.read(StateMachine::feature_level) < Feature::AccessControl.since() {
-            // Reject the request until the cluster is upgraded. A leader on an older release would
-            // use the cluster's own credentials instead of the user's.
-            return Err(to_status(SubmitError::Argument(
-                "the cluster's feature level does not support delegated credentials: upgrade \
-                 all members, then run `anneal cluster upgrade`"
-                    .to_owned(),
-            )));
-        }
         let within = namespace(&header.namespace).map_err(to_status)?;
         if has_tag(header, SNAPSHOT_DATA_TAG)
             && self.replica.stack(within, &header.name).is_none()
@@ -95,9 +84,7 @@ impl Api {
         within: &str,
         header: &v1::SubmitHeader,
     ) -> Result<Option<String>, Status> {
-        // A member of release 0.2.0 ignores labels, and would give the credentials to other stacks.
-        if self.replica.read(StateMachine::feature_level) < Feature::HeatTenants.since()
-            || header.verb() == v1::Verb::Rollback
+        if header.verb() == v1::Verb::Rollback
             || has_tag(header, SNAPSHOT_DATA_TAG)
             || has_tag(header, SOFTWARE_TAG)
         {
@@ -177,16 +164,6 @@ impl Api {
         let stored = stack.and_then(|stack| stored_delegation(&self.replica, stack.id));
         let delegated = user.delegate(namespace, stored, purpose, label).await;
         let delegated = delegated.map_err(refusal)?;
-        let level = self.replica.read(StateMachine::feature_level);
-        if delegated.is_temporary()
-            && purpose == Purpose::Change
-            && level < Feature::HeatTenants.since()
-        {
-            return Err(permission_denied(
-                "this login cannot create a trust, which the cluster's feature level requires: \
-                 upgrade all members, then run `anneal cluster upgrade`",
-            ));
-        }
         serde_json::to_string(&delegated).map_err(|error| Status::internal(error.to_string()))
     }
 

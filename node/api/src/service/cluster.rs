@@ -112,8 +112,7 @@ impl Cluster for Api {
             healthy: self.replica.has_active_leader() && behind <= MAX_HEALTHY_LAG,
             releases,
             paused,
-            restored: (feature_level >= anneal_statemachine::level::Feature::RestoredFlag.since())
-                .then(|| self.replica.read(|state| state.is_restored())),
+            restored: Some(self.replica.read(|state| state.is_restored())),
             alarms,
         }))
     }
@@ -123,8 +122,8 @@ impl Cluster for Api {
         request: Request<v1::UpgradeRequest>,
     ) -> Result<Response<v1::UpgradeReply>, Status> {
         // Check locally that an upgrade is possible, before forwarding the request to the leader. A
-        // leader on an old release would only reject the RPC as unknown. This member can instead
-        // report which members need a newer release.
+        // leader on the previous release does not know the next level. This member can report
+        // which members need a newer release.
         begin_read(&self.replica, false).await?;
         self.replica
             .next_level()
@@ -200,7 +199,7 @@ impl Cluster for Api {
         // back.
         let was_drained = self.replica.read(|state| state.drained().contains(&id));
         if !was_drained && let Err(error) = self.drain_member(&message, true).await {
-            // Remove the member anyway, because older feature levels do not support draining.
+            // Remove the member anyway, because draining only avoids a delay.
             anneal_telemetry::debug!(%error, "failed to drain the member before removal");
         }
         match self.replica.remove(id).await {

@@ -9,7 +9,7 @@ use anneal_changes::configuration::{last_apply, publication};
 use anneal_changes::submission::{StackReader as _, SubmitError, namespace};
 use anneal_definition::source_stack::{RECORD_PREFIX, SourceOutput, SourceOutputs, SourceStack};
 use anneal_proto::v1;
-use anneal_statemachine::{StateMachine, access::Role, id::StackId, level::Feature};
+use anneal_statemachine::{StateMachine, access::Role, id::StackId};
 use tonic::{Request, Status};
 
 use super::{Api, links, reads::begin_read};
@@ -32,14 +32,6 @@ pub(super) async fn compare(
         ))));
     }
     begin_read(&api.replica, false).await?;
-    // Below this level no stack has a record, and no plan can pass its outputs to another one.
-    if api.replica.feature_level() < Feature::ApplyRecords.since() {
-        return Err(to_status(SubmitError::Argument(
-            "planning all roots requires a higher cluster feature level: run `anneal cluster \
-             upgrade` first"
-                .to_owned(),
-        )));
-    }
     let api = api.clone();
     let results = tokio::task::spawn_blocking(move || {
         let mut comparison = Comparison {

@@ -18,7 +18,7 @@ use anneal_changes::submission::{
 use anneal_definition::ParameterValues;
 use anneal_definition::source_stack::{RECORD_PREFIX, SourceStack};
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
-use anneal_statemachine::{access::Role, id::StackId, level::Feature};
+use anneal_statemachine::{access::Role, id::StackId};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use prost::Message as _;
@@ -157,12 +157,6 @@ impl Api {
         reach: &Reach<StackId>,
     ) -> Result<BTreeSet<StackId>, Status> {
         let refusal = |message: String| to_status(SubmitError::Argument(message));
-        if self.replica.feature_level() < Feature::LinkedStacks.since() {
-            let advice = "run `anneal cluster upgrade` first";
-            return Err(refusal(format!(
-                "--downstream requires a higher cluster feature level: {advice}"
-            )));
-        }
         let header = &received.header;
         let find = |given: &String| {
             if received.credentials.is_none() {

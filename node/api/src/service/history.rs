@@ -118,11 +118,11 @@ mod tests {
     };
 
     use super::*;
-    use crate::service::fixtures::resource;
+    use crate::service::fixtures::{new_state_machine, resource};
 
     #[test]
     fn revisions_are_paginated_with_the_current_revision_last() {
-        let mut state = StateMachine::new();
+        let mut state = new_state_machine();
         for (number, body) in (1..).zip(["one", "two", "three"]) {
             let difference = Difference {
                 set: vec![resource("a", body)],
@@ -145,7 +145,7 @@ mod tests {
             };
             let kind = CommandKind::ChangeStack(change);
             let stamp = Stamp::default();
-            state.apply(number, Command { stamp, kind });
+            state.apply(number + 1, Command { stamp, kind });
         }
         let stack = state
             .stack_named("default", "s")

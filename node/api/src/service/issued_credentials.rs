@@ -12,7 +12,6 @@ use anneal_proto::v1::{
 use anneal_resource::credentials::{RULES_MARKER, renew_marker};
 use anneal_statemachine::{
     command::CommandKind,
-    level::Feature,
     record::{RecordAudit, RecordKey, RecordKind, RecordWrite},
 };
 use tonic::{Code, Request, Response, Status};
@@ -150,11 +149,6 @@ impl Api {
 
     /// Without an issuer, a rule would only make the runs of its stacks fail.
     fn require_issuer(&self) -> Result<(), Status> {
-        if self.replica.level().get() < Feature::IssuedCredentials.since() {
-            let message = "credential rules require a higher cluster feature level: upgrade all \
-                           members, and run `anneal cluster upgrade`";
-            return Err(status(Code::FailedPrecondition, "level_held_back", message));
-        }
         match self.replica.read(keys::stored) {
             Ok(_) => Ok(()),
             Err(error @ IssuerError::Disabled) => Err(status(

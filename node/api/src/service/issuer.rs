@@ -16,7 +16,6 @@ use anneal_proto::v1::{
 use anneal_statemachine::{
     StateMachine,
     command::CommandKind,
-    level::Feature,
     record::{RecordAudit, RecordKind},
 };
 use anneal_telemetry::clock::now_ms;
@@ -151,11 +150,6 @@ impl Api {
     ) -> Result<Change, Status> {
         let settings = Settings::new(&request.url, request.token_lifetime_ms)
             .map_err(|error| to_status(SubmitError::Argument(error.to_string())))?;
-        if self.replica.read(StateMachine::feature_level) < Feature::IssuedCredentials.since() {
-            let message = "the issuer requires a higher cluster feature level: upgrade all \
-                           members, and run `anneal cluster upgrade`";
-            return Err(to_status(SubmitError::Argument(message.to_owned())));
-        }
         let url = settings.url();
         let mut warnings = Vec::new();
         if url != request.url {

@@ -13,7 +13,6 @@ use anneal_statemachine::{
     access::Role,
     command::CommandKind,
     id::RequestId,
-    level::Feature,
     outcome::Rejection,
     record::{RecordAudit, RecordKey, RecordKind, RecordWrite},
 };
@@ -58,7 +57,7 @@ impl Namespaces for Api {
             rules.max_processes = rules.max_processes.or(old.max_processes);
             rules.max_storage_bytes = rules.max_storage_bytes.or(old.max_storage_bytes);
         }
-        self.check_enforceable(&before.name, &rules)?;
+        check_enforceable(&before.name, &rules)?;
         if !self.is_retry(request) {
             self.check_policy_slot(&before, message.expected_version)?;
             for user in rules.user.iter().chain(&rules.plan_user) {
@@ -164,6 +163,16 @@ impl Namespaces for Api {
     }
 }
 
+/// Rejects rules that a member could not enforce.
+fn check_enforceable(name: &str, rules: &v1::NamespacePolicy) -> Result<(), Status> {
+    if name == Policy::DEFAULT && rules.user.is_some() {
+        let message = "the default policy cannot have a Unix user, because namespaces that share \
+            a user can read each other's files: set --user for each namespace";
+        return Err(to_status(SubmitError::Argument(message.to_owned())));
+    }
+    Ok(())
+}
+
 impl Api {
     async fn read_namespace(&self, name: &str) -> Result<v1::NamespaceInfo, Status> {
         let name = match name {
@@ -182,35 +191,6 @@ impl Api {
         default
             .filter(|_| name != Policy::DEFAULT)
             .map(|(rules, _)| rules)
-    }
-
-    /// Rejects rules that a member could not enforce.
-    fn check_enforceable(&self, name: &str, rules: &v1::NamespacePolicy) -> Result<(), Status> {
-        if name == Policy::DEFAULT && rules.user.is_some() {
-            let message = "the default policy cannot have a Unix user, because namespaces that share \
-                a user can read each other's files: set --user for each namespace";
-            return Err(to_status(SubmitError::Argument(message.to_owned())));
-        }
-        if rules.plan_user.is_some()
-            && self.replica.level().get() < Feature::IssuedCredentials.since()
-        {
-            let message = "members of release 0.4.0 would ignore `plan-user`: upgrade all members, \
-                and run `anneal cluster upgrade`";
-            return Err(status(Code::FailedPrecondition, "level_held_back", message));
-        }
-        let has_host_limits = rules.max_cpus.is_some()
-            || [
-                rules.max_memory_bytes,
-                rules.max_processes,
-                rules.max_storage_bytes,
-            ] != [None; 3];
-        let is_supported = self.replica.level().get() >= Feature::HostLimits.since();
-        if is_supported || (name != Policy::DEFAULT && !has_host_limits) {
-            return Ok(());
-        }
-        let message = "members of release 0.2.0 would ignore a default policy, and limits on memory, \
-            CPUs, processes and storage: upgrade all members, and run `anneal cluster upgrade`";
-        Err(status(Code::FailedPrecondition, "level_held_back", message))
     }
 
     fn is_retry(&self, request: RequestId) -> bool {

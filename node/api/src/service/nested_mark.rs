@@ -3,7 +3,7 @@
 
 use anneal_changes::submission::SubmitError;
 use anneal_changes::submitter::ChangeContext;
-use anneal_statemachine::{StateMachine, id::Text, level::Feature};
+use anneal_statemachine::{StateMachine, id::Text};
 
 /// Maximum number of resources that a request can mark as healthy or unhealthy. A single log entry
 /// updates them all, and that entry must be quick to apply.
@@ -14,8 +14,7 @@ const MAX_MARKED_RESOURCES: usize = 1000;
 ///
 /// # Errors
 ///
-/// Returns an error if `name` contains too many resources, or the cluster's feature level is too
-/// low.
+/// Returns an error if `name` contains too many resources.
 pub(super) fn check(
     state: &StateMachine,
     target: &ChangeContext,
@@ -33,12 +32,6 @@ pub(super) fn check(
         .collect();
     if inside.is_empty() {
         return Ok(false);
-    }
-    if state.feature_level() < Feature::NestedResourcesAreMarked.since() {
-        return Err(SubmitError::Argument(format!(
-            "cannot mark {name} as healthy or unhealthy: marking a nested template or a group \
-             needs a higher feature level; run `anneal cluster upgrade`, then try again"
-        )));
     }
     if inside.len() > MAX_MARKED_RESOURCES {
         return Err(SubmitError::Argument(format!(

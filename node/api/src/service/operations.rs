@@ -9,11 +9,8 @@ use anneal_changes::submitter::{ChangeContext, NO_SNAPSHOT};
 use anneal_proto::v1;
 use anneal_runtime::observe::DriftReport;
 use anneal_statemachine::{
-    StateMachine,
     command::{Change, CommandKind},
     id::{StackId, Text},
-    level::Feature,
-    outcome::Rejection,
     view::Phase,
 };
 use tonic::{Response, Status};
@@ -76,16 +73,6 @@ pub(super) async fn mark_health(api: &Api, message: v1::MarkHealthRequest) -> Ch
         .replica
         .read(|state| nested_mark::check(state, &target, &message.name));
     let contains_objects = nested.map_err(to_status)?;
-    if message.unhealthy
-        && api
-            .replica
-            .read(|state| has_unenforced_prevent_destroy(state, &target, &message.name))
-    {
-        let name = message.name.into();
-        return Err(to_status(SubmitError::Rejected(
-            Rejection::ResourceProtected { name },
-        )));
-    }
     let is_without_object = api.replica.read(|state| {
         let stack = state.stack_named(&target.namespace, &target.name)?;
         let resource = state.resource(state.resource_named(stack, &message.name)?)?;
@@ -120,25 +107,6 @@ pub(super) async fn mark_health(api: &Api, message: v1::MarkHealthRequest) -> Ch
         })
         .await;
     api.start_work(outcome)
-}
-
-/// Returns whether the resource has `prevent_destroy`, and the state machine would ignore that
-/// setting because the feature level is below 3.
-fn has_unenforced_prevent_destroy(
-    state: &StateMachine,
-    target: &ChangeContext,
-    name: &str,
-) -> bool {
-    let stack = state.stack_named(&target.namespace, &target.name);
-    let policy = stack
-        .filter(|id| {
-            state
-                .stack(*id)
-                .is_some_and(|stack| stack.row.is_configuration())
-        })
-        .and_then(|id| state.declared(id, name)?.policy.as_deref());
-    state.feature_level() < Feature::Permits.since()
-        && policy.is_some_and(|policy| policy.allow_destructive_repair == Some(false))
 }
 
 fn snapshot_target(message: &v1::SnapshotRequest) -> Result<ChangeContext, Status> {
@@ -226,7 +194,7 @@ pub(super) async fn remove_stack(
 }
 
 /// Adds each warning to the response's metadata, as `CODE: MESSAGE`. `ChangeReply` cannot hold a
-/// list, because released clients rely on it being `Copy`.
+/// list, because clients rely on it being `Copy`.
 fn with_warnings<T>(mut response: Response<T>, warnings: &[v1::Problem]) -> Response<T> {
     for warning in warnings {
         if let Ok(value) = format!("{}: {}", warning.code, warning.message).parse() {
@@ -239,9 +207,8 @@ fn with_warnings<T>(mut response: Response<T>, warnings: &[v1::Problem]) -> Resp
 /// Records the result of a check on the stack. Failures are only logged, because the caller
 /// receives the result either way.
 pub(super) async fn record_check(api: &Api, message: &v1::StackVerbRequest, checked: &DriftReport) {
-    let level = api.replica.read(|state| state.feature_level());
-    let target = parse_target(&message.request_id, &message.namespace, &message.name, None);
-    let (Ok(target), true) = (target, level >= Feature::StackOperations.since()) else {
+    let Ok(target) = parse_target(&message.request_id, &message.namespace, &message.name, None)
+    else {
         return;
     };
     let change = Change::EndCheck {

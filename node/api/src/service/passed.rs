@@ -8,7 +8,7 @@ use anneal_changes::configuration::{
 use anneal_changes::submission::{ReceivedSubmission, StackReader as _, SubmitError};
 use anneal_policy::Policy;
 use anneal_proto::v1;
-use anneal_statemachine::{StateMachine, id::StackId, level::Feature};
+use anneal_statemachine::{StateMachine, id::StackId};
 use tonic::{Code, Status};
 
 use super::Api;
@@ -83,11 +83,7 @@ impl Api {
                 .and_then(|id| state.stack(id));
             stack.is_some_and(|it| !it.row.is_configuration())
         });
-        // An engine of an earlier release would look for the credentials of the last apply.
-        let message = if self.replica.feature_level() < Feature::ApplyRecords.since() {
-            "passing credentials to a deletion by name requires a higher cluster feature level: run \
-             `anneal cluster upgrade` first"
-        } else if is_template {
+        let message = if is_template {
             "only a Terraform configuration takes passed credentials: pass none"
         } else if passed.is_empty() {
             "the passed credentials have no names: set `PassedCredentials.names`"

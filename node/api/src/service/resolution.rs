@@ -6,7 +6,6 @@ use anneal_provider_core::{hosted_id, is_hosted, own_id};
 use anneal_statemachine::{
     StateMachine,
     id::{InstanceId, Text},
-    level::Feature,
 };
 use tonic::{Request, Status};
 
@@ -72,11 +71,7 @@ impl Api {
                 id => state.instance(InstanceId(id))?,
             };
             let type_name = state.definition(instance.row.definition)?.0;
-            Some(
-                state.feature_level() >= Feature::CorrectableAnswers.since()
-                    && is_hosted(type_name)
-                    && !state.instances_with_plugin_id(type_name, &id).is_empty(),
-            )
+            Some(is_hosted(type_name) && !state.instances_with_plugin_id(type_name, &id).is_empty())
         };
         if self.replica.read(is_shared) == Some(true) {
             hosted_id(&id, &message.request_id).into()

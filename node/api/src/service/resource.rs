@@ -585,7 +585,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::service::fixtures::resource;
+    use crate::service::fixtures::{new_state_machine, resource};
 
     fn item(name: &str, depends_on: &[&str]) -> SetResource {
         let mut item = resource(name, "body");
@@ -597,7 +597,7 @@ mod tests {
 
     #[test]
     fn unprocessed_resource_is_described_from_its_declaration() {
-        let mut state = StateMachine::new();
+        let mut state = new_state_machine();
         let [first, second] = [RequestId([1; 16]), RequestId([2; 16])];
         let difference = Difference::default();
         let commands = [
@@ -629,7 +629,7 @@ mod tests {
                 },
             }),
         ];
-        for (index, kind) in (1..).zip(commands) {
+        for (index, kind) in (2..).zip(commands) {
             let stamp = Stamp::default();
             state.apply(index, Command { stamp, kind });
         }

@@ -194,7 +194,6 @@ impl Resources for Api {
             physical_id: message.physical_id,
         }]);
         let imports = imports.map_err(to_status)?;
-        self.submitter.check_imports(&imports).map_err(to_status)?;
         if let Some(id) = self.replica.read(|it| it.stack_named(stack.0, stack.1)) {
             let compliance = self.submitter.check_not_frozen(id).await;
             compliance.map_err(to_status)?;

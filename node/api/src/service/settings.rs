@@ -2,7 +2,7 @@
 
 use anneal_changes::submission::SubmitError;
 use anneal_proto::v1;
-use anneal_statemachine::{command::CommandKind, id::RequestId, level::Feature};
+use anneal_statemachine::{command::CommandKind, id::RequestId};
 use tonic::Status;
 
 use super::Api;
@@ -16,20 +16,13 @@ impl Api {
     ) -> Result<v1::ClusterConfiguration, Status> {
         let invalid = |message: &str| to_status(SubmitError::Argument(message.to_owned()));
         self.submitter.linearize().await.map_err(to_status)?;
-        let (mut settings, level) =
-            (self.replica).read(|state| (state.settings().clone(), state.feature_level()));
+        let mut settings = self.replica.read(|state| state.settings().clone());
         let reports = match v1::DriftPolicy::try_from(wanted.heat_drift) {
             Ok(v1::DriftPolicy::Unspecified) => settings.heat_reports_drift,
             Ok(policy) => policy == v1::DriftPolicy::Report,
             Err(_) => return Err(invalid("`heat_drift` is not a drift policy")),
         };
         if reports != settings.heat_reports_drift {
-            if level < Feature::HeatTenants.since() {
-                return Err(invalid(
-                    "this setting requires a higher feature level: upgrade all members, and run \
-                     `anneal cluster upgrade`",
-                ));
-            }
             settings.heat_reports_drift = reports;
             let request = RequestId(uuid::Uuid::now_v7().into_bytes());
             let command = CommandKind::ClusterSettings { request, settings };

@@ -12,7 +12,6 @@ use anneal_statemachine::{
     StateMachine,
     access::Role,
     id::StackId,
-    level::Feature,
     view::{Phase, Status},
 };
 
@@ -107,11 +106,6 @@ impl OutputReader for Api {
         header: &v1::SubmitHeader,
         selector: SourceSelector<'_>,
     ) -> Result<Option<SourceStack>, String> {
-        if self.replica.read(StateMachine::feature_level) < Feature::StackOutputs.since() {
-            let message = "reading the outputs of another stack requires a higher cluster feature \
-                           level: run `anneal cluster upgrade` first";
-            return Err(message.to_owned());
-        }
         let (SourceSelector::Reference(text) | SourceSelector::Backend(text)) = selector;
         if header.sealed_sources.is_empty()
             && let Some(source) = planned_new_stack(header, text)

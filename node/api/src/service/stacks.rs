@@ -215,14 +215,11 @@ impl Stacks for Api {
             return self.start_undo(&target, self.submitter.rollback(&target, to).await);
         }
         let allow_finish = message.lets_finish;
-        let can_stop =
-            self.replica.feature_level() >= anneal_statemachine::level::Feature::JobRuns.since();
         let change = match message.revision.map(anneal_statemachine::id::Revision) {
             None => Change::Cancel { allow_finish },
-            Some(revision) if allow_finish && can_stop => Change::Stop { revision },
+            Some(revision) if allow_finish => Change::Stop { revision },
             Some(_) => {
-                let problem = "stopping a revision needs `lets_finish`, and feature level 4: run \
-                               `anneal cluster upgrade` first";
+                let problem = "stopping a revision needs `lets_finish`: set that field";
                 return Err(to_status(
                     anneal_changes::submission::SubmitError::Argument(problem.to_owned()),
                 ));

@@ -28,7 +28,7 @@ use anneal_proto::{
     progress::first_result,
     v1::{self, stacks_client::StacksClient, submit_chunk::Chunk},
 };
-use anneal_statemachine::{StateMachine, access::Role, id::Revision, level::Feature};
+use anneal_statemachine::id::Revision;
 use tokio::{task::spawn_blocking, time::timeout};
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming, transport::Channel};
@@ -37,8 +37,9 @@ use self::{delegation::Delegation, progress::Reports, stored_files::read_omitted
 pub(super) use self::{stored_files::find_stored_files, stored_source::stored_source_operation};
 use super::{
     Api,
-    access::{grant_to_proto, planner_needs_upgrade},
+    access::grant_to_proto,
     forward::{CallRoute, LEADER_LOST, RemoteLeader, route_call},
+    lost_creates,
     reads::begin_read,
     stack_gate::Restart,
 };
@@ -344,8 +345,7 @@ impl Api {
         header: &mut v1::SubmitHeader,
     ) -> Result<(), Status> {
         permit.check(header)?;
-        self.check_review_option(header).await?;
-        self.check_lost_create_option(header).await?;
+        lost_creates::check_option(header)?;
         // Outputs of the caller's choice would be recorded, and later compared with the real ones.
         if !permit.caller.is_member
             && (header.returns_outputs
@@ -362,14 +362,6 @@ impl Api {
         // Only a member that forwards a submission may supply the roles of another caller.
         if !permit.caller.is_member || header.grants.is_empty() {
             header.grants = permit.caller.grants.iter().map(grant_to_proto).collect();
-        }
-        // Reject a caller with only the planner role until the cluster is upgraded. A leader on an
-        // older release would not enforce that role's restrictions.
-        let namespace = anneal_changes::submission::namespace(&header.namespace).ok();
-        if !permit.caller.has_role(Role::Operator, namespace)
-            && self.replica.read(StateMachine::feature_level) < Feature::Namespaces.since()
-        {
-            return Err(planner_needs_upgrade());
         }
         self.attach_delegation(&permit.caller, header).await
     }

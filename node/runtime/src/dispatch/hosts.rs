@@ -12,7 +12,6 @@ use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{CommandKind, HostCommand};
 use anneal_statemachine::event::{Event, EventKind};
 use anneal_statemachine::id::{EngineRef, StackId, Text};
-use anneal_statemachine::level::Feature;
 use anneal_statemachine::row::{EngineRow, HOSTED, Home, LeaseState, TakeoverPhase};
 use anneal_store::replica::{Leadership, ProposeError, Replica};
 use futures_util::future::try_join_all;
@@ -51,9 +50,6 @@ pub(super) async fn run(replica: Replica, leadership: Leadership) -> Result<(), 
             }
         }
         unfit.remove_expired(Instant::now());
-        if replica.read(StateMachine::feature_level) < Feature::CallTakeover.since() {
-            continue;
-        }
         let mut commands = Vec::from_iter(removed(&replica).into_iter().map(HostCommand::Release));
         let moves = replica.read(|machine| due_moves(machine, &unfit));
         if !moves.is_empty() {

@@ -7,6 +7,7 @@ use anneal_statemachine::command::{
 };
 use anneal_statemachine::digest::{blob_digest, definition_digest};
 use anneal_statemachine::id::RequestId;
+use anneal_statemachine::level::NEWEST;
 use anneal_statemachine::outcome::Outcome;
 
 use super::*;
@@ -43,7 +44,7 @@ impl Fixture {
             capabilities.derived_id
         };
         assert!(derived(INLINE) && !derived(CALL));
-        Self {
+        let mut fixture = Self {
             machine: StateMachine::new(),
             index: 0,
             now_ms: 0,
@@ -53,7 +54,9 @@ impl Fixture {
             second_type: None,
             is_host_bound: false,
             honours_keys: true,
-        }
+        };
+        fixture.apply(CommandKind::FeatureLevel { level: NEWEST });
+        fixture
     }
 
     /// Creates a fixture with `count` engines, each with a capacity of 64.

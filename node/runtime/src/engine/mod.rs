@@ -197,7 +197,12 @@ pub(crate) fn start_engine(
         requests,
         responses,
     };
-    let link = tokio::spawn(link.run());
+    let level = replica.level().clone();
+    let link = tokio::spawn(async move {
+        // A leader of release 0.5.0 can lead a cluster below `OLDEST_LIVE`, and would assign work.
+        level.until_live().await;
+        link.run().await;
+    });
     let guard = lease::spawn_watchdog(Arc::clone(engine))?;
     let tasks = [
         ("the executor", executor),

@@ -1,18 +1,12 @@
 //! Commits an object's state in the middle of a provider call, so that the state outlasts the host.
 
 use anneal_provider_core::{Failure, FailureClass, ObjectState};
-use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::HostCommand;
-use anneal_statemachine::level::Feature;
 use anneal_statemachine::view::AssignmentView;
 use anneal_store::replica::Replica;
 use tonic::Code;
 
 use crate::lease::host_reports;
-
-pub(super) fn is_enabled(replica: &Replica) -> bool {
-    replica.read(StateMachine::feature_level) >= Feature::UnfinishedCalls.since()
-}
 
 /// Returns once the log holds `object`. Waits for a leader for as long as the call lasts, which is
 /// at most until the engine's lease expires.
@@ -21,9 +15,6 @@ pub(super) async fn record(
     assignment: &AssignmentView,
     object: &ObjectState,
 ) -> Result<(), Failure> {
-    if !is_enabled(replica) {
-        return Ok(());
-    }
     let command = HostCommand::RecordState {
         instance: assignment.instance,
         token: assignment.token,

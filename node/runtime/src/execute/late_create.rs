@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anneal_provider_core::{CallContext, Failure, Observed, ReadRequest};
 use anneal_statemachine::StateMachine;
-use anneal_statemachine::level::Feature;
 use anneal_statemachine::row::Action;
 use anneal_store::replica::Replica;
 
@@ -35,12 +34,7 @@ pub(super) async fn await_timeout(
     ) {
         return response;
     }
-    let (elapsed, level) = replica.read(|machine| {
-        (
-            time_since_lost_create(machine, &request.snapshot),
-            machine.feature_level(),
-        )
-    });
+    let elapsed = replica.read(|machine| time_since_lost_create(machine, &request.snapshot));
     let Some(elapsed) = elapsed else {
         return response;
     };
@@ -48,14 +42,11 @@ pub(super) async fn await_timeout(
         Ok(timeout) => timeout,
         Err(failure) => return ProviderResponse::Observed(Err(failure)),
     };
-    let mut interval = timeout.saturating_sub(elapsed);
-    if interval.is_zero() {
+    let remaining = timeout.saturating_sub(elapsed);
+    if remaining.is_zero() {
         return response;
     }
-    // At a lower feature level, every poll counts as a failed attempt, so wait only once.
-    if level >= Feature::FlowWaits.since() {
-        interval = interval.min(elapsed.clamp(MIN_SEARCH_INTERVAL, MAX_SEARCH_INTERVAL));
-    }
+    let interval = remaining.min(elapsed.clamp(MIN_SEARCH_INTERVAL, MAX_SEARCH_INTERVAL));
     let message = format!(
         "no object was found, but the lost create request may still complete; searching again \
          until the request's timeout of {} s has passed",

@@ -15,7 +15,6 @@ use anneal_statemachine::command::{
 };
 use anneal_statemachine::digest::{Digest, Input, fingerprint};
 use anneal_statemachine::id::{InstanceId, Text};
-use anneal_statemachine::level::Feature;
 use anneal_statemachine::row::{Action, InstanceRow, ObservedState};
 use anneal_statemachine::view::{AssignmentView, Dependencies, UpdateAccess};
 use bytes::Bytes;
@@ -142,8 +141,6 @@ pub(crate) struct ActionSnapshot {
     pub(crate) sources: Vec<(Reference, Option<InstanceId>)>,
     /// Those among the instance and its `sources` whose public attributes quote a secret.
     pub(crate) quoting: BTreeSet<InstanceId>,
-    /// Whether the cluster has [`Feature::QuotedSecrets`].
-    pub(crate) lists_quoted_secrets: bool,
     /// Whether this action checks the outcome of an interrupted call that ran on this host. Such a
     /// call can keep running after its engine dies, so only an engine on the same host can learn
     /// the outcome.
@@ -325,7 +322,6 @@ pub(crate) fn check_and_snapshot(
         lost_predecessors: predecessors_of_lost_create(machine, row),
         sources,
         quoting,
-        lists_quoted_secrets: machine.feature_level() >= Feature::QuotedSecrets.since(),
         // A recorded `effect.host` is always this engine's host, because the probe is assigned only
         // to engines on the recorded host.
         probes_local_call: assignment.action == Action::Probe

@@ -191,10 +191,6 @@ impl Progress for CallProgress {
         self.tagged.is_undoing(self.assignment.stack)
     }
 
-    fn records_state(&self) -> bool {
-        call_state::is_enabled(self.lost_host.replica())
-    }
-
     fn record_state<'a>(
         &'a self,
         object: &'a ObjectState,

@@ -97,10 +97,6 @@ impl Progress for MaskingProgress {
         self.inner.is_rollback()
     }
 
-    fn records_state(&self) -> bool {
-        self.inner.records_state()
-    }
-
     fn record_state<'a>(
         &'a self,
         object: &'a ObjectState,

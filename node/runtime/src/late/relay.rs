@@ -36,7 +36,7 @@ const HAS_TOKEN: Code = Code::AlreadyExists;
 /// connection's keep-alive pings detect a dead or frozen member within seconds.
 const TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-/// How long a member may take to catch up with the requesting engine, if a substitute can evaluate
+/// How long a member may take to catch up with the requesting engine, before a substitute evaluates
 /// instead. A member that is cut off from the leader never catches up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -149,7 +149,7 @@ impl Relay {
             }
         });
         members.extend(self.replica.leader().map(|leader| leader.member_id));
-        members.extend(self.memory.is_enabled().then(|| self.replica.member_id()));
+        members.push(self.replica.member_id());
         let mut seen = BTreeSet::new();
         members.retain(|member| seen.insert(*member));
         let unresponsive = self.unresponsive();
@@ -164,7 +164,7 @@ impl Relay {
     ) -> Result<LateInputResponse, Status> {
         let response = timeout(TIMEOUT, self.send(member_id, request.clone())).await;
         let response = response.map_err(|_| Status::deadline_exceeded("timed out"))?;
-        if response.is_err() && self.memory.is_enabled() {
+        if response.is_err() {
             self.unresponsive().insert(member_id);
         }
         response
@@ -201,12 +201,8 @@ impl Relay {
         request: LateInputRequest,
         purpose: Option<RunPurpose>,
     ) -> Result<LateInputResponse, Status> {
-        let max_wait = if self.memory.is_enabled() {
-            CATCH_UP_TIMEOUT
-        } else {
-            TIMEOUT
-        };
-        let applied = timeout(max_wait, self.replica.wait_applied(request.applied_index)).await;
+        let applied = self.replica.wait_applied(request.applied_index);
+        let applied = timeout(CATCH_UP_TIMEOUT, applied).await;
         let applied = applied.map_err(|_| Status::unavailable("the member lags behind"))?;
         applied.map_err(|error| Status::unavailable(error.to_string()))?;
         let relay = self.clone();

@@ -15,6 +15,8 @@ const MAX_CHECKS_WITHOUT_LEASE: u32 = 6;
 
 /// Keeps the alarm up to date until the task is aborted.
 pub(crate) async fn run(replica: Replica, engine: Arc<Engine>) {
+    // Until then, the engine does not ask for a lease.
+    replica.level().until_live().await;
     let mut watch = LeaseWatch::default();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;

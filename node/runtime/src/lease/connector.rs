@@ -266,10 +266,9 @@ async fn declare(replica: &Replica, types: Vec<Bytes>) -> Result<(), Status> {
         types: types.collect(),
     };
     let declared = replica.propose(command).await;
-    declared.map(drop).map_err(|error| match error {
-        ProposeError::LevelTooLow { .. } => Status::failed_precondition(error.to_string()),
-        other => Status::unavailable(other.to_string()),
-    })
+    declared
+        .map(drop)
+        .map_err(|error| Status::unavailable(error.to_string()))
 }
 
 /// Proposes an engine registration. Must be called on the leader.

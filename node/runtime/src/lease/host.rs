@@ -10,10 +10,8 @@ use std::time::Duration;
 
 use anneal_atomic_file::{Durability, Options};
 use anneal_provider_core::{default_host_dir, host_lease::HostLease};
-use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::HostCommand;
 use anneal_statemachine::id::EngineRef;
-use anneal_statemachine::level::Feature;
 use anneal_statemachine::row::HostDirectory;
 use anneal_store::replica::Replica;
 use tokio::task::spawn_blocking;
@@ -35,9 +33,6 @@ pub(super) async fn describe(
     engine: EngineRef,
     takeover_after: Duration,
 ) -> Result<(), Status> {
-    if replica.read(StateMachine::feature_level) < Feature::CallTakeover.since() {
-        return Ok(());
-    }
     let read = spawn_blocking(move || read_directory(&default_host_dir(), takeover_after)).await;
     let directory = match read.unwrap_or_else(|panic| Err(panic.into())) {
         Ok(directory) => directory,
@@ -53,7 +48,7 @@ pub(super) async fn describe(
 }
 
 /// Passes each renewal of the lease on to the supervisors. Also describes the host again if the
-/// feature level has risen, or if the directory was replaced under the running engine.
+/// directory was replaced under the running engine.
 pub(crate) async fn run(replica: Replica, engine: Arc<Engine>, takeover_after: Duration) {
     let mut lease_end = engine.lease_end();
     while lease_end.changed().await.is_ok() {

@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anneal_statemachine::id::{InstanceId, StackId};
-use anneal_statemachine::level::Feature;
 use anneal_statemachine::row::StackRow;
 use anneal_store::{cluster_id::id_at_creation, replica::Replica};
 
@@ -38,10 +37,10 @@ impl Freshness {
         let cluster_id = &replica.addressee().cluster_id;
         let recorded = replica.read(|state| {
             let row = state.stack(stack)?.row;
-            // Below that level, the log would not tell of failed scans.
-            let is_recorded = state.feature_level() >= Feature::Verification.since();
-            (is_recorded && row.semantics().plans_rely_on_drift_checks)
-                .then(|| recorded_ms(cluster_id, stack, row))?
+            if !row.semantics().plans_rely_on_drift_checks {
+                return None;
+            }
+            recorded_ms(cluster_id, stack, row)
         });
         self.latest_ms(stack, recorded, wall_ms())
     }

@@ -30,7 +30,6 @@ use anneal_resource::{
 use anneal_statemachine::command::{DriftObservation, DriftPolicy, ObserveItem, Reference};
 use anneal_statemachine::digest::Digest;
 use anneal_statemachine::id::{InstanceId, StackId, Text};
-use anneal_statemachine::level::Feature;
 use anneal_statemachine::message;
 use anneal_statemachine::row::{AttributeRow, DefinitionRow};
 use anneal_statemachine::view::Phase;
@@ -279,8 +278,7 @@ impl DriftReader {
                 is_background: false,
                 watches_attributes: is_hcl(&definition.body)
                     && !definition.type_name.starts_with(DATA_SOURCE_PREFIX)
-                    && !row.consent.has_new_attributes
-                    && machine.feature_level() >= Feature::Permits.since(),
+                    && !row.consent.has_new_attributes,
                 drift_policy: (resource.policy.and_then(|policy| policy.drift))
                     .unwrap_or(stack.row.options.drift),
                 may_repair_by_replacing: machine.may_repair_by_replacing(instance),

@@ -16,7 +16,7 @@ use anneal_proto::worker::v1::{
     workers_server::{Workers, WorkersServer},
 };
 use anneal_provider_core::{Registry, TypeSchema};
-use anneal_statemachine::{StateMachine, level::Feature, row::LeaseState};
+use anneal_statemachine::{StateMachine, row::LeaseState};
 use anneal_store::replica::Replica;
 use anneal_worker::{
     provider::{WorkerCalls, WorkerProvider},
@@ -113,27 +113,6 @@ impl WorkerService {
             .collect()
     }
 
-    /// Checks that all members support what the worker asks for.
-    fn check_level(&self, hello: &proto::Hello, scope: &WorkerScope) -> Result<(), Status> {
-        let (feature, subject) = if scope.limit().is_some() {
-            (
-                Feature::WorkerPolicies,
-                "workers with a role in only one namespace",
-            )
-        } else if hello.types.iter().any(|declared| declared.retry.is_some()) {
-            (Feature::WorkerPolicies, "retry policies")
-        } else {
-            (Feature::WorkerTypes, "workers")
-        };
-        if self.context.replica.read(StateMachine::feature_level) < feature.since() {
-            return Err(Status::failed_precondition(format!(
-                "the cluster's feature level is too low for {subject}; raise it with `anneal \
-                 cluster upgrade`"
-            )));
-        }
-        Ok(())
-    }
-
     /// Creates an engine for a worker, using the lowest free worker number.
     fn allocate_engine(&self, worker: &Introduction) -> Result<(u64, Session), Status> {
         let Introduction {
@@ -183,7 +162,6 @@ impl Workers for WorkerService {
         let scope = (self.authorize)(&extensions, &hello.namespace)?;
         let schemas = types::schemas(&hello, &self.context.providers);
         let schemas = schemas.map_err(Status::invalid_argument)?;
-        self.check_level(&hello, &scope)?;
         let stored = self
             .context
             .replica

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use anneal_changes::submission::{StackReader as _, SubmitError};
 use anneal_definition::source_stack::SourceOutput;
 use anneal_proto::v1;
-use anneal_statemachine::{id::StackId, level::Feature};
+use anneal_statemachine::id::StackId;
 use anneal_telemetry::clock::now_ms;
 use bytes::Bytes;
 use prost::Message as _;
@@ -77,12 +77,6 @@ impl Api {
             || (header.sealed_sources.is_empty() && !header.seals_outputs)
         {
             return Ok(());
-        }
-        if self.replica.feature_level() < Feature::ApplyRecords.since() {
-            return Err(invalid(
-                "planning with the outputs of another plan requires a higher cluster feature \
-                 level: run `anneal cluster upgrade` first",
-            ));
         }
         if header.downstream.is_some() && !header.sealed_sources.is_empty() {
             return Err(invalid(

@@ -43,15 +43,12 @@ impl Api {
         };
         if is_first_attempt {
             self.require_second_person(&entry, caller).await?;
-            // A member of release 0.4.0 does not forward its caller's roles.
-            if let Some(credential) = &caller.credential {
-                self.require_secret_roles(&entry, &credential.grants, "applying it")?;
-            }
+            self.require_secret_roles(&entry, caller.grants(), "applying it")?;
             entry.stored.apply_request_id = uuid::Uuid::now_v7().to_string();
         }
         let content = self.review_content(&entry, Parts::All).await?;
         let content = content.unwrap_or_default();
-        let has_checks = self.evaluates_checks(content.plan.as_ref());
+        let has_checks = super::checks::are_pending(content.plan.as_ref());
         let mut received = self
             .reviewed_submission(&entry, content.submission, caller)
             .await?;

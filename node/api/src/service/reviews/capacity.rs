@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anneal_policy::Policy;
-use anneal_statemachine::{StateMachine, level::Feature, record::RecordKind};
+use anneal_statemachine::{StateMachine, record::RecordKind};
 use anneal_store::files::{
     FileId, FileStore,
     references::{BUNDLE_RECORD_SUFFIX, BundleReference},
@@ -24,22 +24,15 @@ const MAX_NAMESPACE_BYTES: u64 = 2 << 30;
 /// Maximum size of the summaries of a namespace's open reviews, which every member keeps in memory.
 /// A summary takes about 1 KiB, and 40 KiB for the largest plans.
 const MAX_SUMMARY_BYTES: u64 = 256 << 20;
-/// Maximum size of a plan with its inputs below feature level 4, where a review is one log entry.
-pub(super) const MAX_LOGGED_REVIEW_BYTES: usize = 16 << 20;
-/// Maximum size of a namespace's open reviews below feature level 4, where every member keeps them
-/// in memory. This much always fits, so that a namespace at its quota can still have deletions
-/// reviewed.
+/// Size of the open reviews that a namespace may have beyond its `max-storage` rule, in bytes. A
+/// namespace at its quota can therefore still have deletions reviewed.
 const BASIC_NAMESPACE_BYTES: u64 = 64 << 20;
-
-/// Returns whether new reviews keep their plan and inputs in the file store.
-pub(super) fn uses_file_store(state: &StateMachine) -> bool {
-    state.feature_level() >= Feature::StoredDirectories.since()
-}
 
 /// The space of the reviews that are stored as open.
 #[derive(Default)]
 struct Occupied {
     summary_bytes: u64,
+    /// The content of the reviews from before feature level 4, which is in their records.
     logged_bytes: u64,
     bundles: BTreeSet<FileId>,
     /// The size of `bundles` if they shared no file.
@@ -94,30 +87,18 @@ impl Api {
 
     /// Checks that the review `entry`, of `bytes`, fits beside the namespace's open reviews.
     pub(super) async fn check_review_limit(&self, entry: &Entry, bytes: u64) -> Result<(), Status> {
-        let limit = if self.replica.read(uses_file_store) {
-            MAX_NAMESPACE_BYTES
-        } else if bytes <= MAX_LOGGED_REVIEW_BYTES as u64 {
-            BASIC_NAMESPACE_BYTES
-        } else {
-            let message = format!(
-                "the plan and its inputs exceed the limit of {} MiB for a review at this feature \
-                 level: run `anneal cluster upgrade`, or split the change",
-                MAX_LOGGED_REVIEW_BYTES >> 20
-            );
-            return Err(status(Code::ResourceExhausted, "too_large", &message));
-        };
-        if self.fits(entry, bytes, limit).await? {
+        if self.fits(entry, bytes, MAX_NAMESPACE_BYTES).await? {
             return Ok(());
         }
         let namespace = &entry.review.namespace;
         self.close_stale_reviews_in(namespace).await?;
-        if self.fits(entry, bytes, limit).await? {
+        if self.fits(entry, bytes, MAX_NAMESPACE_BYTES).await? {
             return Ok(());
         }
         let message = format!(
             "the open reviews of namespace {namespace} have reached the limit of {} MiB, or of {} \
              MiB for their summaries: close some with `anneal review reject ID`",
-            limit >> 20,
+            MAX_NAMESPACE_BYTES >> 20,
             MAX_SUMMARY_BYTES >> 20
         );
         Err(status(

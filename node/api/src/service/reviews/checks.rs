@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use anneal_proto::v1::{self, CheckOutcome};
-use anneal_statemachine::{StateMachine, id::StackId, level::Feature, view::Status as StackStatus};
+use anneal_statemachine::{StateMachine, id::StackId, view::Status as StackStatus};
 use futures_util::future::join_all;
 use tokio::{
     sync::broadcast::error::RecvError,
@@ -97,14 +97,13 @@ fn apply_result(
     }
 }
 
-impl Api {
-    /// Returns whether the leader evaluates `check` blocks after it has applied `plan`.
-    pub(super) fn evaluates_checks(&self, plan: Option<&v1::ReviewedPlan>) -> bool {
-        let summary = plan.and_then(|it| it.summary.as_ref());
-        summary.is_some_and(|it| it.checks() == CheckOutcome::Pending)
-            && self.replica.read(StateMachine::feature_level) >= Feature::ReviewChecks.since()
-    }
+/// Returns whether the leader evaluates `check` blocks after it has applied `plan`.
+pub(super) fn are_pending(plan: Option<&v1::ReviewedPlan>) -> bool {
+    let summary = plan.and_then(|it| it.summary.as_ref());
+    summary.is_some_and(|it| it.checks() == CheckOutcome::Pending)
+}
 
+impl Api {
     /// Evaluates the checks of `entry` in the background, for as long as this member leads.
     pub(super) fn start_checks(&self, entry: Entry, inputs: UnstoredInputs) {
         let api = self.clone();

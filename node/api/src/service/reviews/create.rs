@@ -6,7 +6,7 @@ use anneal_changes::configuration::last_apply::AppliedRoot;
 use anneal_changes::submission::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
 use anneal_plan_summary::history;
 use anneal_proto::v1::{self, ReviewState, plan_document, text_part::Kind};
-use anneal_statemachine::{StateMachine, access::Role, level::Feature};
+use anneal_statemachine::access::Role;
 use anneal_telemetry::clock::now_ms;
 use bytes::Bytes;
 use flate2::{Compression, read::GzEncoder};
@@ -43,8 +43,7 @@ struct Planned {
     record: Vec<u8>,
     /// For a Terraform configuration, the compressed JSON plan, which is not redacted.
     terraform_json_gzip: Vec<u8>,
-    /// `None` if a member of release 0.4.0 or earlier has computed the plan.
-    inputs: Option<v1::PlanInputs>,
+    inputs: v1::PlanInputs,
     /// The message of the submission's note, with its secrets masked.
     message: String,
     stack_id: u64,
@@ -106,12 +105,8 @@ impl Api {
         self.review_details(entry, caller, false).await
     }
 
-    /// Checks the key of a request, and the fields that depend on one. The member that receives the
-    /// request does so, because a leader of an earlier release would ignore them.
-    pub(super) async fn check_review_key(
-        &self,
-        message: &v1::CreateReviewRequest,
-    ) -> Result<(), Status> {
+    /// Checks the key of a request, and the fields that depend on one.
+    pub(super) fn check_review_key(&self, message: &v1::CreateReviewRequest) -> Result<(), Status> {
         let key = &message.key;
         if message.credentials.is_some() {
             if message.renews.is_empty() {
@@ -135,13 +130,6 @@ impl Api {
                 "the key of a review must be a single line of at most {MAX_KEY_BYTES} bytes"
             )));
         }
-        begin_read(&self.replica, false).await?;
-        if self.replica.read(StateMachine::feature_level) < Feature::ReviewKeys.since() {
-            return Err(invalid_argument(
-                "--review-key requires a higher cluster feature level: run `anneal cluster \
-                 upgrade` first",
-            ));
-        }
         Ok(())
     }
 
@@ -152,7 +140,8 @@ impl Api {
         turn: Turn,
     ) -> Result<Draft, Status> {
         let requested_ms = now_ms();
-        let lifetime_ms = self.check_review_lifetime(message.lifetime_ms).await?;
+        let lifetime_ms = check_lifetime(message.lifetime_ms)?;
+        begin_read(&self.replica, false).await?;
         let mut submission = normalize(message.submission.unwrap_or_default());
         let mut received = self
             .receive_whole(submission.clone(), planner.requested_by())
@@ -186,11 +175,9 @@ impl Api {
         ephemeral
             .extend((self.omit_ephemeral_variables(&header.namespace, &mut submission)).await?);
         add_variables(&mut received.header, message.unstored_variables);
-        // Computing the JSON plan later needs every input, and members that know how.
+        // Computing the JSON plan later needs every input.
         if let Some(settings) = &mut received.header.configuration {
-            settings.allows_partial_json = ephemeral.is_empty()
-                && received.credentials.is_none()
-                && self.replica.read(StateMachine::feature_level) >= Feature::LinkedStacks.since();
+            settings.allows_partial_json = ephemeral.is_empty() && received.credentials.is_none();
         }
         let credentials_version = self
             .replica
@@ -241,7 +228,7 @@ impl Api {
                 branch: note.branch,
                 directory: root.directory,
                 workspace: root.workspace,
-                sources: plan::source_names(&summary, inputs.as_ref()),
+                sources: plan::source_names(&summary, &inputs),
                 is_provisional,
                 is_renewable: is_provisional,
                 ..Default::default()
@@ -254,7 +241,7 @@ impl Api {
                 credentials_version,
                 recorded_plan: recorded.encode_to_vec().into(),
                 last_request_id: header.request_id,
-                inputs,
+                inputs: Some(inputs),
                 requester: planner.credential.as_deref().cloned(),
                 requested_ms,
                 ..Default::default()
@@ -271,24 +258,6 @@ impl Api {
         };
         let content = Some(content);
         Ok(Draft { entry, content })
-    }
-
-    /// Validates the requested lifetime of a review and returns the lifetime to use. 0 selects the
-    /// default. Also fails if the cluster's feature level does not support reviews.
-    async fn check_review_lifetime(&self, lifetime_ms: u64) -> Result<u64, Status> {
-        begin_read(&self.replica, false).await?;
-        if self.replica.read(StateMachine::feature_level) < Feature::Namespaces.since() {
-            return Err(invalid_argument(
-                "reviews require a higher cluster feature level: run `anneal cluster upgrade` first",
-            ));
-        }
-        match lifetime_ms {
-            0 => Ok(DEFAULT_LIFETIME_MS),
-            1..=MAX_LIFETIME_MS => Ok(lifetime_ms),
-            _ => Err(invalid_argument(
-                "the lifetime of a review cannot exceed 7 days",
-            )),
-        }
     }
 
     async fn plan_for_review(&self, mut received: ReceivedSubmission) -> Result<Planned, Status> {
@@ -329,7 +298,7 @@ impl Api {
         let mut message = header.note.clone().unwrap_or_default().message;
         redactor.text(&mut message);
         Ok(Planned {
-            inputs: inputs.is_reported.then_some(inputs),
+            inputs,
             message,
             is_destructive: plan::is_destructive(&header, &plan)
                 || plan::weakens_stack(&header, stack.as_ref()),
@@ -338,6 +307,18 @@ impl Api {
             terraform_json_gzip,
             stack_id: stack.map_or(0, |it| it.id.0),
         })
+    }
+}
+
+/// Validates the requested lifetime of a review and returns the lifetime to use. 0 selects the
+/// default.
+fn check_lifetime(lifetime_ms: u64) -> Result<u64, Status> {
+    match lifetime_ms {
+        0 => Ok(DEFAULT_LIFETIME_MS),
+        1..=MAX_LIFETIME_MS => Ok(lifetime_ms),
+        _ => Err(invalid_argument(
+            "the lifetime of a review cannot exceed 7 days",
+        )),
     }
 }
 

@@ -9,15 +9,10 @@ use anneal_changes::submission::bundle;
 use anneal_proto::v1::{self, ReviewState};
 use anneal_statemachine::{StateMachine, record::RecordWrite};
 use anneal_store::files::FileStore;
-use bytes::Bytes;
 use prost::Message as _;
 use tonic::Status;
 
-use super::{
-    capacity::{MAX_LOGGED_REVIEW_BYTES, uses_file_store},
-    renew::require_renewable,
-    store::Entry,
-};
+use super::{renew::require_renewable, store::Entry};
 use crate::service::{
     Api,
     record_writes::{MAX_WRITE_ATTEMPTS, conflict},
@@ -176,33 +171,23 @@ impl Api {
         Ok(others)
     }
 
-    /// Returns the write of the record that holds or names `content`, and the size of the content.
+    /// Returns the write of the record that names `content`, and the size of the content.
     async fn store_content(
         &self,
         entry: &Entry,
-        mut content: v1::StoredReviewContent,
+        content: v1::StoredReviewContent,
     ) -> Result<(RecordWrite, u64), Status> {
-        let [content_key, bundle_key] = entry.content_keys();
-        let (key, value, bytes) = if self.replica.read(uses_file_store) {
-            let bytes = content.encoded_len() as u64;
-            self.check_review_space(entry, bytes).await?;
-            let write = move |files: &FileStore| bundle::write(files, content);
-            let stored = self.with_files("store", write).await?;
-            (bundle_key, stored.encode(), stored.bytes)
-        } else {
-            // A review that fits only without its JSON form can still be read as text, and applied.
-            if content.encoded_len() > MAX_LOGGED_REVIEW_BYTES {
-                content.terraform_json_gzip.clear();
-            }
-            let value = Bytes::from(content.encode_to_vec());
-            (content_key, value.clone(), value.len() as u64)
-        };
+        let bytes = content.encoded_len() as u64;
+        self.check_review_space(entry, bytes).await?;
+        let write = move |files: &FileStore| bundle::write(files, content);
+        let stored = self.with_files("store", write).await?;
+        let [_, bundle_key] = entry.content_keys();
         let write = RecordWrite {
-            key,
-            value: Some(value),
+            key: bundle_key,
+            value: Some(stored.encode()),
             expected_version: None,
         };
-        Ok((write, bytes))
+        Ok((write, stored.bytes))
     }
 }
 

@@ -76,7 +76,7 @@ impl Reviews for Api {
         let submission = request.get_mut().submission.get_or_insert_default();
         self.authorize_header(&permit, submission.header.get_or_insert_default())
             .await?;
-        self.check_review_key(request.get_ref()).await?;
+        self.check_review_key(request.get_ref())?;
         let turn = request
             .extensions_mut()
             .remove::<Turn>()
@@ -248,7 +248,7 @@ impl Entry {
     fn shown_to(self, caller: &Identity) -> v1::Review {
         let mut review = self.review;
         review.is_own = self.stored.planner == caller.key;
-        let grants = caller.credential.as_ref().map_or(&[][..], |it| &it.grants);
+        let grants = caller.grants();
         review.sources.retain(|source| {
             source.namespace == review.namespace
                 || includes_role(grants, Role::Viewer, &source.namespace)

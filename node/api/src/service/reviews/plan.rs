@@ -61,11 +61,10 @@ pub(super) fn has_planned_sources(header: &v1::SubmitHeader) -> bool {
 /// Returns the stacks whose outputs a plan has read, sorted by name.
 pub(super) fn source_names(
     summary: &v1::PreviewSummary,
-    inputs: Option<&v1::PlanInputs>,
+    inputs: &v1::PlanInputs,
 ) -> Vec<v1::SourceName> {
     let mut names = summary.sources.clone();
-    let reads = inputs.iter().flat_map(|it| &it.reads);
-    names.extend(reads.map(|read| v1::SourceName {
+    names.extend(inputs.reads.iter().map(|read| v1::SourceName {
         namespace: read.namespace.clone(),
         name: read.name.clone(),
     }));

@@ -17,9 +17,7 @@ use std::collections::BTreeMap;
 use anneal_changes::submitter::SubmitOutcome;
 use anneal_definition::source_stack::{SourceOutput, SourceStack};
 use anneal_proto::v1::{self, stored_standing_reads::Read};
-use anneal_statemachine::{
-    StateMachine, access::Role, id::StackId, level::Feature, record::RecordWrite,
-};
+use anneal_statemachine::{StateMachine, access::Role, id::StackId, record::RecordWrite};
 use anneal_telemetry::clock::now_ms;
 use tonic::Status;
 
@@ -27,6 +25,7 @@ use self::record::ReaderRecord;
 pub(super) use self::record::{Lapse, reader_of};
 use super::{
     Api, links,
+    reads::begin_read,
     record_writes::{MAX_WRITE_ATTEMPTS, conflict},
 };
 use crate::{
@@ -57,10 +56,6 @@ fn needed_roles<'a>(namespace: &str, sources: &'a [SourceStack]) -> BTreeMap<&'a
     roles
 }
 
-fn is_enabled(state: &StateMachine) -> bool {
-    state.feature_level() >= Feature::StandingReads.since()
-}
-
 impl Api {
     /// Creates the record of a stack that the cluster plans on its own, or is about to. Call this on
     /// the leader, before a submission is committed.
@@ -69,11 +64,15 @@ impl Api {
         header: &v1::SubmitHeader,
     ) -> Result<(), Status> {
         let opts_in = (header.options).is_some_and(|it| it.review_when_out_of_date());
+        if opts_in {
+            // A new leader may still see the record of a stack that has since been deleted.
+            begin_read(&self.replica, false).await?;
+        }
         let found = self.replica.read(|state| {
             let stack = state.stack_named(&header.namespace, &header.name);
             let stack = stack.and_then(|id| state.stack(id));
             let has_opted_in = (stack.iter()).any(|it| it.row.options.reviews_when_out_of_date);
-            if !is_enabled(state) || !(opts_in || has_opted_in) {
+            if !(opts_in || has_opted_in) {
                 return None;
             }
             let record = ReaderRecord::find(state, &header.namespace, &header.name);
@@ -109,8 +108,7 @@ impl Api {
             let record = self.replica.read(|state| {
                 let row = state.stack(id)?.row;
                 let is_planned = row.options.reviews_when_out_of_date && !row.deleting;
-                (is_enabled(state) && is_planned)
-                    .then(|| ReaderRecord::find(state, &row.namespace, &row.name))
+                is_planned.then(|| ReaderRecord::find(state, &row.namespace, &row.name))
             });
             let Some(record) = record else {
                 return Ok(());

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use anneal_changes::submission::{SubmitError, namespace, request_id};
 use anneal_proto::v1;
 use anneal_statemachine::{command::CommandKind, record::RecordAudit};
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::{
-    is_enabled, needed_roles,
+    needed_roles,
     record::{self, ReaderRecord},
 };
 use crate::{
     service::{Api, reads::begin_read},
-    status::{status, to_status},
+    status::to_status,
 };
 
 impl Api {
@@ -68,11 +68,6 @@ impl Api {
         let source = namespace(&message.namespace).map_err(to_status)?;
         let reader = &message.reader;
         begin_read(&self.replica, false).await?;
-        if !self.replica.read(is_enabled) {
-            let message = "--end-reads-by requires a higher cluster feature level: upgrade all \
-                           members, and run `anneal cluster upgrade`";
-            return Err(status(Code::FailedPrecondition, "level_held_back", message));
-        }
         let readers = self.reading_namespaces(source).await?;
         if !readers.iter().any(|it| it.name == *reader) {
             return Err(to_status(SubmitError::Argument(format!(

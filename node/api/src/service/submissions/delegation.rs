@@ -277,10 +277,7 @@ fn host_unreachable(stack: &str, host: &PlanningHost) -> Status {
 
 /// Splits a received Terraform submission into upload chunks again, for sending to another member.
 fn chunks(received: &ReceivedSubmission) -> ForwardedChunks {
-    let settings = received.header.configuration.as_ref();
-    let guard = settings.and_then(v1::Configuration::version_guard);
     let mut documents: Vec<(Kind, &str, Bytes)> = Vec::new();
-    documents.extend((guard.as_deref()).map(|name| (Kind::VersionGuard, name, Bytes::new())));
     if let Some(credentials) = &received.credentials {
         let data = credentials.encode_to_vec().into();
         documents.push((Kind::Environment, anneal_proto::passed::DOCUMENT, data));

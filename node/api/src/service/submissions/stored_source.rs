@@ -9,7 +9,7 @@ use anneal_changes::submission::{
 };
 use anneal_definition::nested::is_internal_parameter;
 use anneal_proto::v1;
-use anneal_statemachine::{level::Feature, outcome::Rejection};
+use anneal_statemachine::outcome::Rejection;
 use anneal_store::replica::Replica;
 use tokio::task::spawn_blocking;
 use tonic::Status;
@@ -31,8 +31,7 @@ pub(in crate::service) fn stored_source_operation(
     let current = replica.stack(&stack.namespace, &stack.name)?;
     let has_source = matches!(language, Language::Template)
         || source::find(&stack.name, &current.options, true).is_ok();
-    (has_source && replica.feature_level() >= Feature::LinkedStacks.since())
-        .then(|| OPERATION.to_owned())
+    has_source.then(|| OPERATION.to_owned())
 }
 
 impl Api {
@@ -41,7 +40,7 @@ impl Api {
         mut received: ReceivedSubmission,
     ) -> Result<ReceivedSubmission, Status> {
         begin_read(&self.replica, false).await?;
-        check_request(self.replica.feature_level(), &received).map_err(to_status)?;
+        check_request(&received).map_err(to_status)?;
         let header = &received.header;
         let has_inputs = !header.parameters.is_empty()
             || !header.clear_parameters.is_empty()
@@ -101,7 +100,7 @@ impl Api {
     }
 }
 
-fn check_request(level: u32, received: &ReceivedSubmission) -> Result<(), SubmitError> {
+fn check_request(received: &ReceivedSubmission) -> Result<(), SubmitError> {
     let header = &received.header;
     let has_documents = match &header.configuration {
         // The document of a configuration is its saved plan.
@@ -112,10 +111,7 @@ fn check_request(level: u32, received: &ReceivedSubmission) -> Result<(), Submit
         }
         None => !received.document.data.is_empty() || !received.environments.is_empty(),
     };
-    let message = if level < Feature::LinkedStacks.since() {
-        "planning from a stored source requires a higher cluster feature level: run `anneal \
-         cluster upgrade` first"
-    } else if has_documents || !received.files.is_empty() || header.nested_update.is_some() {
+    let message = if has_documents || !received.files.is_empty() || header.nested_update.is_some() {
         "a request for the stored source cannot include a template, an environment, files or a \
          state: leave them out, or plan them without --stored"
     } else if !matches!(header.verb(), v1::Verb::Up | v1::Verb::Update) {
@@ -167,7 +163,7 @@ mod tests {
 
     use super::{super::split_into_chunks, *};
 
-    fn check(level: u32, is_configuration: bool, kind: Option<Kind>) -> Result<(), String> {
+    fn check(is_configuration: bool, kind: Option<Kind>) -> Result<(), String> {
         let header = v1::SubmitHeader {
             name: "app".to_owned(),
             verb: v1::Verb::Update.into(),
@@ -187,24 +183,22 @@ mod tests {
         };
         let mut receiver = SubmissionReceiver::new(Default::default(), Claim::unbounded());
         split_into_chunks(whole).for_each(|chunk| receiver.push(chunk).unwrap());
-        check_request(level, &receiver.finish().unwrap()).map_err(|error| error.to_string())
+        check_request(&receiver.finish().unwrap()).map_err(|error| error.to_string())
     }
 
     #[test]
-    fn stored_source_needs_level_4_and_takes_no_documents() {
+    fn stored_source_takes_no_documents() {
         for (is_configuration, kinds) in [
             (false, &[Kind::Template, Kind::Environment, Kind::File][..]),
             (true, &[Kind::File, Kind::TerraformState]),
         ] {
-            assert_eq!(check(4, is_configuration, None), Ok(()));
-            let error = check(3, is_configuration, None).unwrap_err();
-            assert!(error.contains("anneal cluster upgrade"), "{error}");
+            assert_eq!(check(is_configuration, None), Ok(()));
             for kind in kinds {
-                let error = check(4, is_configuration, Some(*kind)).unwrap_err();
+                let error = check(is_configuration, Some(*kind)).unwrap_err();
                 assert!(error.contains("cannot include"), "{error}");
             }
         }
-        assert_eq!(check(4, true, Some(Kind::PlanRecord)), Ok(()));
+        assert_eq!(check(true, Some(Kind::PlanRecord)), Ok(()));
     }
 
     #[test]

@@ -25,12 +25,11 @@ impl ProviderRequest {
         let secrets = used.unwrap_or(&self.secrets).clone();
         let (type_name, registry) = (self.definition.type_name.clone(), self.registry.clone());
         let earlier = self.prior_state.secrets(&type_name, !secrets.at.is_empty());
-        let can_list = self.snapshot.lists_quoted_secrets;
         let mut result = self.convert(response);
         earlier.keep_masked(&mut result);
         if let Some(values) = outcome::values_of(&mut result) {
             secrets.mark(&type_name, registry.schema(&type_name), values);
-            quoted::record(values, &secrets.set(), can_list);
+            quoted::record(values, &secrets.set());
         }
         result
     }

@@ -22,7 +22,6 @@ mod tests;
 
 use std::sync::{Arc, mpsc};
 
-use anneal_statemachine::{StateMachine, level::Feature};
 use anneal_store::replica::Replica;
 use bytes::Bytes;
 use tokio::runtime::Handle;
@@ -93,11 +92,6 @@ impl SharedMemory {
         chosen?.ok_or(MemoryError::Lost)
     }
 
-    /// Returns whether all members support the shared memory.
-    pub(super) fn is_enabled(&self) -> bool {
-        self.replica.read(StateMachine::feature_level) >= Feature::StoredDirectories.since()
-    }
-
     pub(super) fn add_service(&self, routes: &mut RoutesBuilder) {
         let addressee = self.replica.addressee().clone();
         routes.add_service(network::server(addressee, Arc::clone(&self.acceptor)));
@@ -129,9 +123,6 @@ impl SharedMemory {
         T: Send + 'static,
         F: Future<Output = Result<T, MemoryError>> + Send + 'static,
     {
-        if !self.is_enabled() {
-            return Err(MemoryError::NotShared);
-        }
         let (sender, receiver) = mpsc::channel();
         let operation = operation(Arc::clone(&self.proposer));
         self.runtime.spawn(async move {

@@ -35,7 +35,7 @@ const RETRY_BACKOFF: [Duration; 2] = [Duration::from_millis(20), Duration::from_
 /// The reason why the values of a run cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemoryError {
-    /// No member has a copy, or the cluster's feature level is too low.
+    /// No member has a copy.
     NotShared,
     /// A majority of the processes that held the values have ended.
     Lost,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anneal_statemachine::event::EventKind;
 use anneal_statemachine::id::{InstanceId, StackId};
-use anneal_statemachine::{command::CommandKind, level::Feature, record::RecordKind};
+use anneal_statemachine::{command::CommandKind, record::RecordKind};
 use anneal_store::replica::{AppliedChanges, ProposeError};
 
 use super::{DriftCoordinator, PendingRead};
@@ -204,8 +204,7 @@ impl DriftCoordinator {
                 self.schedule.start_by(stack, at_ms);
             }
             let is_news = self.replica.read(|state| {
-                state.feature_level() >= Feature::CheckPauses.since()
-                    && (state.stack(stack)).is_some_and(|view| view.row.check_pauses != pauses)
+                (state.stack(stack)).is_some_and(|view| view.row.check_pauses != pauses)
             });
             if is_news {
                 let command = CommandKind::RecordCheckPauses { stack, pauses };

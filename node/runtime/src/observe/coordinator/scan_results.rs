@@ -6,7 +6,6 @@ use anneal_proto::engine::v1::observation_answer::Found;
 use anneal_statemachine::{
     command::CommandKind,
     id::{InstanceId, StackId},
-    level::Feature,
 };
 use anneal_store::replica::ProposeError;
 
@@ -88,14 +87,7 @@ impl DriftCoordinator {
             scan.unreadable > 0
                 || !checks.any(|check| check.stack == scan.stack && !check.vanished.is_empty())
         });
-        let is_supported = replica.level().get() >= Feature::Verification.since();
-        for scan in due
-            .iter()
-            .filter(|scan| scan.unreadable > 0 && !is_supported)
-        {
-            anneal_telemetry::warn!(stack = %scan.stack, reason = %scan.reason, "drift checks are failing");
-        }
-        for scans in due.chunks(MAX_ENTRY_ITEMS).filter(|_| is_supported) {
+        for scans in due.chunks(MAX_ENTRY_ITEMS) {
             let command = CommandKind::RecordScans {
                 scans: scans.to_vec(),
             };

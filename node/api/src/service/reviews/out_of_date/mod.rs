@@ -11,8 +11,7 @@ mod scheduler;
 
 use std::time::Duration;
 
-use anneal_proto::v1;
-use anneal_statemachine::{StateMachine, id::StackId, level::Feature};
+use anneal_statemachine::id::StackId;
 use anneal_telemetry::clock::now_ms;
 use tokio::{task::spawn_blocking, time::Instant};
 use tonic::Status;
@@ -25,11 +24,8 @@ pub(super) use self::{
     request::{describe, one_line},
     scheduler::run,
 };
-use super::{invalid_argument, request_record::RequestRecord};
-use crate::{
-    service::{Api, reads::begin_read},
-    status::to_status,
-};
+use super::request_record::RequestRecord;
+use crate::{service::Api, status::to_status};
 
 /// Delay before a reader is reconciled again after the log could not be read or written.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -58,24 +54,6 @@ fn backoff(attempts: u32) -> Duration {
 }
 
 impl Api {
-    /// Refuses the option `review_when_out_of_date` if the cluster would ignore it.
-    pub(in crate::service) async fn check_review_option(
-        &self,
-        header: &v1::SubmitHeader,
-    ) -> Result<(), Status> {
-        if !(header.options).is_some_and(|it| it.review_when_out_of_date()) {
-            return Ok(());
-        }
-        begin_read(&self.replica, false).await?;
-        if self.replica.read(StateMachine::feature_level) >= Feature::LinkedStacks.since() {
-            return Ok(());
-        }
-        Err(invalid_argument(
-            "--when-out-of-date review requires a higher cluster feature level: run `anneal \
-             cluster upgrade` first",
-        ))
-    }
-
     async fn reconcile_reader(
         &self,
         namespace: &str,
