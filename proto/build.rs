@@ -61,25 +61,6 @@ const NON_EXHAUSTIVE: &[&str] = &[
     ".anneal.v1.WebhookEvent",
 ];
 
-/// The unary methods that released services of `anneal.v1` have gained, by server trait. Each
-/// method gets a default body, so that existing implementations of the trait still compile.
-///
-/// Tonic's `generate_default_stubs` would also remove the traits' associated stream types.
-const ADDED_METHODS: &[(&str, &str)] = &[
-    ("Cluster", "cancel_plan"),
-    ("Cluster", "configure"),
-    ("Cluster", "plans"),
-    ("Cluster", "preview_forget_host"),
-    ("Namespaces", "end_reads"),
-    ("Resources", "check_id"),
-    ("Resources", "find"),
-    ("Secrets", "set_many"),
-    ("Stacks", "compare_inputs"),
-    ("Stacks", "find_stored_files"),
-    ("Stacks", "generated_files"),
-    ("Stacks", "provider_logs"),
-];
-
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     for file in FILES {
         println!("cargo::rerun-if-changed=proto/{file}");
@@ -106,24 +87,5 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         builder = builder.enum_attribute(name, "#[non_exhaustive]");
     }
     builder.compile_fds(descriptors)?;
-
-    let generated = out.join("anneal.v1.rs");
-    let mut code = fs::read_to_string(&generated)?;
-    for (service, method) in ADDED_METHODS {
-        let end = declaration_end(&code, service, method)
-            .ok_or_else(|| format!("the generated code does not declare `{service}::{method}`"))?;
-        let status = format!("tonic::Status::unimplemented(\"{method} is not implemented\")");
-        code.replace_range(end..=end, &format!(" {{ drop(request); Err({status}) }}"));
-    }
-    fs::write(generated, code)?;
     Ok(())
-}
-
-/// Returns the offset of the semicolon that ends a method's declaration in a server trait.
-fn declaration_end(code: &str, service: &str, method: &str) -> Option<usize> {
-    let find_from = |start: usize, text: &str| Some(start + code[start..].find(text)?);
-    let service_start = find_from(0, &format!("pub trait {service}:"))?;
-    let service_end = find_from(service_start, &format!("pub struct {service}Server"))?;
-    let method_start = find_from(service_start, &format!("async fn {method}("))?;
-    find_from(method_start, ";").filter(|end| *end < service_end)
 }

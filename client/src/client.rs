@@ -77,7 +77,7 @@ impl Client {
     }
 
     /// Returns a client whose plans and previews write what they are waiting for to `progress`. Fast
-    /// plans and older members report nothing.
+    /// plans report nothing.
     #[must_use]
     pub fn with_plan_progress(&self, progress: watch::Sender<v1::PlanProgress>) -> Self {
         Self {

@@ -87,17 +87,9 @@ impl ConfigurationRequest {
         let files = self.files.iter().map(|file| (Kind::File, file.clone()));
         let state = self.terraform_state.clone();
         let state = state.map(|state| (Kind::TerraformState, state));
-        let settings = self.header.configuration.as_ref();
-        let guard = settings.and_then(v1::Configuration::version_guard);
-        let guard = guard.map(|name| (Kind::VersionGuard, Text::new(name, Bytes::new())));
-        // An older member would ignore `clean_workdir`, but refuses even empty credentials.
-        let is_clean = settings.is_some_and(|settings| settings.clean_workdir);
-        let credentials = self.credentials.as_ref().map(|it| it.encode_to_vec());
-        let credentials = credentials.or_else(|| is_clean.then(Vec::new));
+        let credentials = self.credentials.iter().map(|it| it.encode_to_vec());
         let credentials = credentials.map(|data| (Kind::Environment, Text::new(DOCUMENT, data)));
-        // The guards come first, so that an older member refuses before the files are uploaded.
-        let guards = guard.into_iter().chain(credentials);
-        guards.chain(files).chain(state).collect()
+        credentials.chain(files).chain(state).collect()
     }
 }
 
@@ -135,7 +127,7 @@ impl Client {
         documents.push((Kind::PlanRecord, Text::new("plan", plan.record.clone())));
         let repeated = self.preview_configuration(header, documents).await?;
         if repeated.summary.plan_id != plan.summary.plan_id || repeated.show_json.is_empty() {
-            let message = "the cluster did not repeat the plan: upgrade all members";
+            let message = "the cluster did not repeat the plan: plan again";
             return Err(stream_error(&tonic::Status::failed_precondition(message)));
         }
         Ok(repeated.show_json)
@@ -263,7 +255,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// A member of release 0.4.0 or earlier does not implement the request.
+    /// Returns an error if the request names too many stacks, or no member is reachable.
     pub async fn compare_inputs(
         &self,
         request: &v1::CompareInputsRequest,

@@ -71,7 +71,6 @@ mod stacks;
 mod stored_files;
 mod submission;
 mod submit;
-mod support;
 mod token;
 mod watch;
 mod webhooks;
@@ -91,7 +90,3 @@ pub use stacks::Preview;
 pub use submission::{PlanOptions, Submission, SubmitOptions, Text, chunks};
 pub use token::{NewToken, SharedToken, TokenError};
 pub use watch::{Cursor, From, Watch, WatchItem};
-
-/// Alias for [`SubmitOptions`], kept for compatibility with earlier releases.
-#[doc(hidden)]
-pub use SubmitOptions as More;

@@ -216,7 +216,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// A member of release 0.4.0 or earlier does not implement the request.
+    /// Returns an error if the request is invalid, or no member is reachable.
     pub async fn find_resources(
         &self,
         request: &v1::FindResourcesRequest,
@@ -232,8 +232,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// Returns [`Error::NotFound`] if the stack, resource or instance does not exist. A member of
-    /// release 0.4.0 or earlier does not implement the request.
+    /// Returns [`Error::NotFound`] if the stack, resource or instance does not exist.
     pub async fn check_id(&self, request: &v1::CheckIdRequest) -> Result<v1::CheckIdReply, Error> {
         if request.credentials.is_some() {
             self.require_private_connection()?;
@@ -304,7 +303,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// Also returns an error if the cluster's feature level is below 4.
+    /// Returns the same errors as [`Self::resolve_resource`].
     pub async fn resolve_resource_as_tainted(
         &self,
         request_id: &RequestId,

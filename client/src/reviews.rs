@@ -5,7 +5,6 @@ use anneal_proto::v1::{self, reviews_client::ReviewsClient, text_part::Kind};
 use crate::{
     Client, ConfigurationRequest, Error, PlanOptions, RequestId, Submission, Text,
     call::{ResponseTimeout, SideEffect},
-    stacks::stream_error,
     submission::whole_parts,
 };
 
@@ -57,7 +56,6 @@ impl Client {
         let submission = request.submission.take().unwrap_or_default();
         let mut header = self.annotate(submission.header.unwrap_or_default());
         header.request_id = request_id.to_string();
-        Box::pin(self.require_support(&header)).await?;
         let send = |texts| {
             let header = Some(header.clone());
             let request = v1::CreateReviewRequest {
@@ -66,32 +64,7 @@ impl Client {
             };
             self.send_review(request_id, request)
         };
-        let details = self.upload(&header, submission.texts, send).await?;
-        match &details.review {
-            Some(review) if review.key != request.key && request.renews.is_empty() => {
-                Err(self.withdraw_keyless(review).await)
-            }
-            _ => Ok(details),
-        }
-    }
-
-    /// Withdraws a review whose key a member of an earlier release has ignored, and returns the
-    /// error for the request.
-    async fn withdraw_keyless(&self, review: &v1::Review) -> Error {
-        let request = v1::DecideReviewRequest {
-            namespace: review.namespace.clone(),
-            id: review.id.clone(),
-            ..Default::default()
-        };
-        let id = &review.id;
-        let outcome = match self.reject_review(&RequestId::fresh(), request).await {
-            Ok(_) => format!("review {id} was withdrawn"),
-            Err(error) => format!("review {id} is open without a key ({error})"),
-        };
-        stream_error(&tonic::Status::failed_precondition(format!(
-            "the cluster does not support --review-key, so {outcome}: upgrade all members, and run \
-             `anneal cluster upgrade`"
-        )))
+        self.upload(&header, submission.texts, send).await
     }
 
     async fn send_review(

@@ -544,7 +544,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// Returns an error if the stack does not exist, or the cluster's feature level is below 4.
+    /// Returns an error if the stack does not exist.
     pub async fn stop_revision(
         &self,
         request_id: &RequestId,
@@ -591,7 +591,7 @@ impl Client {
     }
 
     /// Returns the retained revisions that `filter` selects by `resource` or `revision`, oldest first
-    /// and with their plans. Returns `None` if the member is too old to keep plans.
+    /// and with their plans.
     ///
     /// # Errors
     ///
@@ -601,7 +601,7 @@ impl Client {
         stack: &StackName,
         read: Read,
         mut filter: v1::HistoryRequest,
-    ) -> Result<Option<Vec<v1::Revision>>, Error> {
+    ) -> Result<Vec<v1::Revision>, Error> {
         filter.stack = Some(stack.reference(read));
         let mut revisions = Vec::new();
         loop {
@@ -612,7 +612,7 @@ impl Client {
             let reply = reply.await?;
             revisions.extend(reply.revisions);
             if reply.next_page_token.is_empty() {
-                return Ok(reply.is_filtered.then_some(revisions));
+                return Ok(revisions);
             }
             filter.page_token = reply.next_page_token;
         }

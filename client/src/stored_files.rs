@@ -86,7 +86,7 @@ impl Client {
             let request = request.clone();
             async move { stacks_stub(connection).find_stored_files(request).await }
         });
-        // Earlier releases lack the method. The upload itself reports any other failure.
+        // The lookup only saves time, and the upload itself reports a lasting failure.
         let reply = reply.await;
         let reply = reply.inspect_err(|error| tracing::debug!(%error, "uploading all files"));
         BTreeSet::from_iter(reply.unwrap_or_default().digests)

@@ -112,13 +112,13 @@ pub struct PlanOptions {
     /// inside public values.
     pub is_for_viewers: bool,
     /// Whether to plan the template and the inputs of the stack's last apply. The submission must be
-    /// an update with an empty document. Requires feature level 4.
+    /// an update with an empty document.
     pub stored_source: bool,
-    /// If set, also plans the stacks that read the changed outputs. Requires feature level 4.
+    /// If set, also plans the stacks that read the changed outputs.
     pub downstream: Option<v1::Downstream>,
     /// For the deletion of a Terraform configuration's stack: the credentials with which the
     /// providers run. They are sent only over TLS or to a loopback address, and are never stored.
-    /// Any other submission refuses them. Requires feature level 5.
+    /// Any other submission refuses them.
     pub credentials: Option<v1::PassedCredentials>,
 }
 

@@ -9,7 +9,6 @@ use crate::{
     crash::{self, CompiledBy, CrashGuard},
     stacks::{stacks_stub, stream_error},
     submission::{PlanOptions, encode, whole_parts},
-    support::require_downstream,
 };
 
 impl Client {
@@ -80,7 +79,6 @@ impl Client {
         header: &v1::SubmitHeader,
         documents: Vec<v1::TextPart>,
     ) -> Result<v1::SubmitReply, Error> {
-        Box::pin(self.require_support(header)).await?;
         let header = &v1::SubmitHeader {
             downstream: None,
             ..header.clone()
@@ -165,7 +163,6 @@ impl Client {
         header: &v1::SubmitHeader,
         documents: Vec<v1::TextPart>,
     ) -> Result<Preview, Error> {
-        Box::pin(self.require_support(header)).await?;
         let guard = &CrashGuard::for_leader(header);
         let documents = &documents;
         let header = &v1::SubmitHeader {
@@ -190,12 +187,9 @@ impl Client {
                 )),
             }
         };
-        let preview = self
-            .caller
+        self.caller
             .call(ResponseTimeout::Guarded(guard), SideEffect::None, send)
-            .await?;
-        require_downstream(header, &preview.summary)?;
-        Ok(preview)
+            .await
     }
 
     /// Compiles a submission against the cluster's providers, and returns all problems.

@@ -31,12 +31,6 @@ pub struct NewToken {
 }
 
 impl NewToken {
-    /// Alias for [`Self::generate`], kept for compatibility with earlier releases.
-    #[doc(hidden)]
-    pub fn draw() -> Self {
-        Self::generate()
-    }
-
     /// Generates a token with a random id and secret.
     pub fn generate() -> Self {
         let id = random_string(ID_ALPHABET, ID_LENGTH);

@@ -1,7 +1,7 @@
 //! Rules for the settings of a Terraform configuration. Clients and members must agree on these
 //! answers.
 
-use crate::v1::{Configuration, publishing::Mode, state_edit};
+use crate::v1::{Configuration, state_edit};
 
 impl Configuration {
     /// Returns whether the plan may leave some objects as they are, whatever the configuration says.
@@ -9,7 +9,9 @@ impl Configuration {
         !self.targets.is_empty()
             || self.evaluates_checks
             || self.generates_config
-            || self.partial_option().is_some()
+            || self.refresh_only
+            || !self.excludes.is_empty()
+            || !self.state_edits.is_empty()
     }
 
     /// Returns whether applying the plan deletes the stack itself, with all its objects.
@@ -35,7 +37,7 @@ impl Configuration {
         self.is_auto_approved = false;
         self.clean_workdir = false;
         self.extra_documents.clear();
-        // An older member computes an ordinary plan, which needs no second read of the objects.
+        // The checks use the objects as the apply has stored them.
         self.skip_refresh = true;
     }
 
@@ -63,35 +65,5 @@ impl Configuration {
         } else {
             return None;
         })
-    }
-
-    /// Names the option, if any, that needs feature level 3. A member of release 0.2.0 would ignore
-    /// the option.
-    pub fn level_3_option(&self) -> Option<&'static str> {
-        let mode = self.publishing.as_ref().map(|publishing| publishing.mode());
-        let publishes = matches!(mode, Some(Mode::On | Mode::Resume));
-        let has_backend_precondition = !self.backend_precondition.is_empty();
-        self.partial_option()
-            .or(publishes.then_some("-publish-state"))
-            .or(has_backend_precondition
-                .then_some("a review of a plan that has read Terraform's state"))
-    }
-
-    fn partial_option(&self) -> Option<&'static str> {
-        let options = [
-            ("a state edit", !self.state_edits.is_empty()),
-            ("-refresh-only", self.refresh_only),
-            ("-exclude", !self.excludes.is_empty()),
-        ];
-        (options.into_iter()).find_map(|(name, is_set)| is_set.then_some(name))
-    }
-
-    /// Returns the name of the `KIND_VERSION_GUARD` document, if the submission needs that document.
-    /// An older member quotes the name in its error.
-    pub fn version_guard(&self) -> Option<String> {
-        let option = self.level_3_option()?;
-        Some(format!(
-            "{option} (this member is too old: upgrade all members of the cluster)"
-        ))
     }
 }

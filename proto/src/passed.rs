@@ -19,7 +19,8 @@ const MAX_PATTERNS: usize = 256;
 const RESERVED_NAMES: [&str; 6] = ["BASH_ENV", "ENV", "GCONV_PATH", "HOME", "PATH", "TMPDIR"];
 const RESERVED_PREFIXES: [&str; 4] = ["ANNEAL_", "LD_", "PLUGIN_", "TF_PLUGIN_"];
 
-/// The name of the document that holds the credentials. An older member quotes it in its error.
+/// The name of the document that holds the credentials. Never shown, but never change it: members
+/// recognize the credentials of a deletion by this name, and keep them out of a stored review.
 pub const DOCUMENT: &str = "--pass-env, --pass-file or --clean-workdir (this member is too old: \
                             upgrade all members of the cluster)";
 

@@ -93,12 +93,6 @@ impl Context {
         Ok(())
     }
 
-    /// Alias for [`Self::record_partial`], kept for compatibility with earlier releases.
-    #[doc(hidden)]
-    pub fn made(&self, result: &impl Serialize) -> Result<(), Failed> {
-        self.record_partial(result)
-    }
-
     /// Completes when the call is cancelled. Cancellation is cooperative: a step that ignores it
     /// runs to completion.
     pub async fn cancelled(&self) {

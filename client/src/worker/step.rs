@@ -186,18 +186,6 @@ where
         self.functions.holds_when_lost = true;
         self
     }
-
-    /// Alias for [`Self::concurrency`], kept for compatibility with earlier releases.
-    #[doc(hidden)]
-    pub fn at_a_time(self, limit: u32) -> Self {
-        self.concurrency(limit)
-    }
-
-    /// Alias for [`Self::hold_when_lost`], kept for compatibility with earlier releases.
-    #[doc(hidden)]
-    pub fn ask_when_lost(self) -> Self {
-        self.hold_when_lost()
-    }
 }
 
 /// Wraps a typed step function so that its input and output are JSON.

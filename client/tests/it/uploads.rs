@@ -27,7 +27,7 @@ async fn sent_bytes(script: Script) -> Vec<usize> {
 }
 
 #[tokio::test]
-async fn member_of_an_earlier_release_receives_all_files() {
+async fn all_files_are_sent_if_the_lookup_of_stored_files_fails() {
     assert_eq!(sent_bytes(Script::default()).await, [BYTES]);
 }
 

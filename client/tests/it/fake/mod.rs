@@ -221,6 +221,12 @@ impl cluster_server::Cluster for FakeService {
     ) -> RpcResult<v1::ForgetHostPreview> {
         not_implemented()
     }
+    async fn plans(&self, _: Request<v1::PlansRequest>) -> RpcResult<v1::PlansReply> {
+        not_implemented()
+    }
+    async fn cancel_plan(&self, _: Request<v1::CancelPlanRequest>) -> RpcResult<v1::ChangeReply> {
+        not_implemented()
+    }
     async fn providers(&self, _: Request<v1::ProvidersRequest>) -> RpcResult<v1::ProvidersReply> {
         not_implemented()
     }
@@ -403,6 +409,24 @@ impl stacks_server::Stacks for FakeService {
         not_implemented()
     }
     async fn detect_drift(&self, _: Request<v1::StackVerbRequest>) -> RpcResult<v1::CheckReply> {
+        not_implemented()
+    }
+    async fn generated_files(
+        &self,
+        _: Request<v1::GeneratedFilesRequest>,
+    ) -> RpcResult<v1::GeneratedFilesReply> {
+        not_implemented()
+    }
+    async fn provider_logs(
+        &self,
+        _: Request<v1::ProviderLogsRequest>,
+    ) -> RpcResult<v1::ProviderLogsReply> {
+        not_implemented()
+    }
+    async fn compare_inputs(
+        &self,
+        _: Request<v1::CompareInputsRequest>,
+    ) -> RpcResult<v1::CompareInputsReply> {
         not_implemented()
     }
     async fn delete_snapshot(&self, _: Request<v1::SnapshotRequest>) -> RpcResult<v1::ChangeReply> {
