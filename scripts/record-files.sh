@@ -119,6 +119,13 @@ stored_reviews() { # an open review with files, and the review that the cluster 
   done
 }
 
+kill_plugins() { # a plugin dies with its supervisor, which holds a lock in the host directory
+  local supervisor
+  for supervisor in $(find /proc/[0-9]*/fd -lname "$root/host/terraform/keepers/*/lock" 2>/dev/null | cut -d/ -f3); do
+    kill -KILL "$supervisor" || true
+  done
+  await eval "! pgrep -f '^$root/provider'"
+}
 held_creates() { # the host is rebuilt during two creates, of which one has had its effect
   local gate="while_file = \"$root/gates/tf-held\""
   {
@@ -131,7 +138,7 @@ held_creates() { # the host is rebuilt during two creates, of which one has had 
   await compgen -G "$world/tf-held-created.*"
   await shows tf-held '.counts.in_flight == 2'
   crash
-  pkill -KILL -f "$root/(provider|host)"
+  kill_plugins
   rm -r "$root/host" "$root/gates/tf-held"
   serve --takeover-after 1s
   await eval "'$anneal' stack resolve tf-held -o json | jq -e 'length == 2'"

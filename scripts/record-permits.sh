@@ -76,7 +76,7 @@ resources:
 $(data_resource new 2)
   bad: { type: Anneal::Command, depends_on: data, properties: { create: 'exit 7' } }
 END
-  may_fail stack update undone -f undone.yaml --wait=60s
+  may_fail up undone -f undone.yaml --no-refresh --wait=60s
   await shows undone '.held == 1 and .status == "failed"'
 
   # The failed create has used its permit, and left a tainted object.
@@ -90,7 +90,8 @@ END
 permitted() { # unused permits of a submission without a plan, and of a drift repair
   apply_version submitted 1
   touch "$root/gates/submitted"
-  ok stack update submitted -f "$(write_version submitted 2)"
+  declare_template submitted 2
+  submit submitted
   await compgen -G "$world/submitted-first-2.*"
   pause_and_unblock submitted
 

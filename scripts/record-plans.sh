@@ -188,7 +188,7 @@ inbox() { # a signal to a whole stack
 resources:
   approval: { type: Anneal::Wait, properties: { signal: approved } }
 END
-  ok stack create inbox -f inbox.yaml
+  submit inbox
   ok stack signal inbox approved --data '{"by": "finance"}'
   put inbox
   ok stack delete inbox --wait=60s

@@ -3,12 +3,16 @@
 # output in tests/released/NAME/directories.tar.xz (see tests/released/README.md). Uses only
 # /tmp/anneal-released and three local ports. The archive contains no host-specific data.
 #
-# Usage: record-release.sh NAME ANNEAL PROVIDER
-# PROVIDER is terraform-provider-rehearsal, the test provider. Requires jq and a C compiler.
+# Usage: record-release.sh NAME ANNEAL PROVIDER [SCENARIO...]
+# PROVIDER is terraform-provider-rehearsal, the test provider. Requires Git, jq and a C compiler.
+# To try a change to the scripts, select some of the scenarios: templates, plans, permits, states,
+# files and repository.
 # PYTHON may name an interpreter that already has the dependencies of the Python package.
 set -euo pipefail
-[ $# = 3 ] && [ -n "$1" ] || { echo 'usage: record-release.sh NAME ANNEAL PROVIDER' >&2; exit 2; }
+[ $# -ge 3 ] && [ -n "$1" ] || { echo 'usage: record-release.sh NAME ANNEAL PROVIDER [SCENARIO...]' >&2; exit 2; }
 release=$1 anneal=$(realpath "$2") provider=$(realpath -e "$3")
+scenarios=("${@:4}")
+[ $# -gt 3 ] || scenarios=(templates plans permits states files repository)
 repository=$(realpath "$(dirname "$0")/..")
 python=${PYTHON:-$("$repository/scripts/venv.sh" test)}
 # shellcheck source=scripts/record-plans.sh
@@ -19,14 +23,15 @@ python=${PYTHON:-$("$repository/scripts/venv.sh" test)}
 . "$repository/scripts/record-states.sh"
 # shellcheck source=scripts/record-files.sh
 . "$repository/scripts/record-files.sh"
+# shellcheck source=scripts/record-repository.sh
+. "$repository/scripts/record-repository.sh"
 kept=$repository/tests/released/$release
 root=/tmp/anneal-released world=/tmp/anneal-released/world
 listen=127.0.0.1:17400 second=127.0.0.1:17401
 mkdir "$root" # fails if another run owns the directory
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$root"' EXIT
-data=stopped/data stops=stopped/stops
 exec 9<"$root"; flock 9 # blocks the compatibility tests, which use the same path
-mkdir -p "$world" "$root/stopped/stops" "$kept"
+mkdir -p "$kept"
 cd "$root"
 export ANNEAL_ENDPOINTS=$listen ANNEAL_HOST_DIR=$root/host ANNEAL_LOG=error ANNEAL_BY=recorder
 
@@ -50,6 +55,10 @@ template() { { echo 'heat_template_version: 2021-04-16'; cat; } >"$1.yaml"; } # 
 put() { # STACK FLAGS: applies STACK.yaml and waits for convergence
   local stack=$1; shift
   ok up "$stack" -f "$stack.yaml" --wait=120s "$@"
+}
+submit() { # STACK FLAGS: like `put`, but returns at the commit. Exit code 4 means that the work goes on.
+  local stack=$1; shift
+  quietly up "$stack" -f "$stack.yaml" --no-refresh --wait=0 "$@" || [ $? = 4 ]
 }
 tree() { # COUNT ROOT: prints a tree in which each value references its parent
   echo "resources:"
@@ -82,7 +91,6 @@ END
   ok stack rollback values --to 130 --wait=60s
   put values -p secret=opened -p n=5
   put values -p secret=opened -p n=5
-  may_fail stack create values -f values.yaml -p secret=again
   may_fail stack patch values -p n=6 --base-revision 1
 }
 
@@ -104,9 +112,9 @@ END
   put site --drift report --observe-interval 0
   rm "$world/d/last2"
   may_fail stack check site
-  ok stack update site -f site.yaml --protect
+  submit site --protect
   may_fail stack delete site
-  ok stack update site -f site.yaml --protect=false
+  submit site --protect=false
   ok stack delete site --wait=60s
   rm "$world/kept"
 }
@@ -147,18 +155,18 @@ large() { # staged submissions that span several log entries
   tree 1300 root | template tree; put tree
   tree 1300 trunk | template tree; put tree
   tree 700 trunk | template tree; put tree
-  tree 1200 trunk | template gone; ok stack create gone -f gone.yaml
+  tree 1200 trunk | template gone; submit gone
   ok stack delete gone --wait=120s
 }
 
 interrupted() { # paused, cancelled and superseded updates, and a crash during a rollout
   delays() { echo resources:; for n in 0 1 2; do echo "  r$n: { type: OS::Heat::Delay, properties: { min_wait: $1 } }"; done; echo "  z: { type: OS::Heat::None, depends_on: [r0, r1, r2] }"; }
-  delays 1 | template waits; ok stack create waits -f waits.yaml
+  delays 1 | template waits; submit waits
   ok stack pause waits --wait=60s
   ok stack resume waits --wait=60s
-  delays 2 | template waits; ok stack update waits -f waits.yaml
+  delays 2 | template waits; submit waits
   ok stack cancel waits --rollback --wait=60s
-  delays 3 | template waits; ok stack update waits -f waits.yaml
+  delays 3 | template waits; submit waits
   delays 0 | template waits; put waits
   ok stack delete waits --wait=60s
   template lost <<END
@@ -166,7 +174,7 @@ resources:
 $(for n in $(seq 8); do echo "  c$n: { type: Anneal::Command, properties: { create: 'sleep 0.7; mktemp $world/c$n.XXXX', read: 'ls $world/c$n.* || exit 1', delete: 'rm -f $world/c$n.*' } }"; done)
   blind: { type: Anneal::Command, properties: { create: 'sleep 2', delete: 'true' } }
 END
-  ok stack create lost -f lost.yaml --parallelism 3
+  submit lost --parallelism 3
   sleep 1; crash; serve
   until "$anneal" stack resources lost -o json | jq -e 'any(.[]; .name == "blind" and (.phase == "on_hold" or .phase == "settled"))' >/dev/null; do sleep 0.2; done
   may_fail resource resolve lost blind --absent
@@ -198,7 +206,7 @@ resources:
   hooked: { type: OS::Heat::TestResource, depends_on: ready }
 END
   echo 'resource_registry: { resources: { hooked: { hooks: pre-create } } }' >hooks.yaml
-  ok stack create waiting -f waiting.yaml -e hooks.yaml
+  submit waiting -e hooks.yaml
   until quietly resource signal waiting handle --data '{"status": "SUCCESS"}'; do sleep 0.2; done
   until quietly resource clear-hook waiting hooked pre-create --wait=60s; do sleep 0.2; done
   ok stack delete waiting --wait=60s
@@ -234,7 +242,7 @@ END
   put pools
   put pools -p size=2 -p removed=1
   ok resource signal pools more
-  until [ "$("$anneal" stack outputs pools size 2>/dev/null)" = 3 ]; do sleep 0.2; done
+  until [ "$("$anneal" output pools size --raw 2>/dev/null)" = 3 ]; do sleep 0.2; done
 }
 
 operations() { # imports, references, renames, marks, snapshots, abandoning, and equal physical ids
@@ -276,7 +284,7 @@ resources:
 $(for n in 0 1 2 3 4; do echo "  f$n: { type: Anneal::File, depends_on: d, properties: { path: $world/d/f$n, content: \"text $n\\n\", mode: '0640' } }"; done)
 END
   put files
-  delays 1 | template halted; ok stack create halted -f halted.yaml
+  delays 1 | template halted; submit halted
   ok stack pause halted --wait=60s
 }
 
@@ -285,7 +293,7 @@ busy() { # at the crash, some commands have created their object and others have
 resources:
 $(for n in $(seq 0 39); do echo "  c$n: { type: Anneal::Command, properties: { create: 'sleep $((n % 2)); mktemp $world/c$n.XXXX; sleep $((1 - n % 2))', read: 'ls $world/c$n.* || exit 1', delete: 'rm -f $world/c$n.*' } }"; done)
 END
-  ok stack create busy -f busy.yaml --parallelism 8
+  submit busy --parallelism 8
   sleep 1
 }
 
@@ -293,26 +301,29 @@ say() { # DIRECTORY: records the CLI's output for every stack
   "$anneal" stack list --all-namespaces -o json | jq -r '.[] | .namespace + " " + .name' | while read -r namespace name; do
     ask() { "$anneal" --namespace "$namespace" stack "$@" "$name" -o json; }
     jq -n --arg stack "$namespace/$name" --argjson show "$(ask show)" --rawfile template <("$anneal" --namespace "$namespace" stack show "$name" --template) \
-      --slurpfile resources <(ask resources) --argjson outputs "$(ask outputs)" --argjson events "$(ask events | jq length)" \
-      '{($stack): {stack: $show, template: $template, resources: $resources[0], outputs: $outputs, events: $events}}'
+      --slurpfile resources <(ask resources) --argjson events "$(ask events | jq length)" \
+      '{($stack): {stack: $show, template: $template, resources: $resources[0], events: $events}}'
   done | jq -s add >"$1/said.json"
 }
 
-for history in values files failures large interrupted members signals groups operations administration lasting; do
-  echo "$history" >&2; serve; $history; stop
-done
-serve --capacity 0 # a retry of the stack `failed` would outdate the description
-say stopped; stop
-mkdir killed; cp -r stopped/data killed; data=killed/data
-echo busy >&2; serve
-ok stack pause failed; await shows failed '.counts.in_flight == 0' # likewise
-busy; say killed; crash
-until [ -z "$(pgrep -f "mktemp $world")" ]; do sleep 0.2; done # commands exit with their member
-cp -r host world killed
-record_plans
-record_permits
-record_states
-record_files
+record_templates() { # the directories `stopped` and `killed`
+  rm -rf host "$world"
+  mkdir -p "$world" stopped/stops
+  data=stopped/data stops=stopped/stops
+  for history in values files failures large interrupted members signals groups operations administration lasting; do
+    echo "$history" >&2; serve; $history; stop
+  done
+  serve --capacity 0 # a retry of the stack `failed` would outdate the description
+  say stopped; stop
+  mkdir killed; cp -r stopped/data killed; data=killed/data
+  echo busy >&2; serve
+  ok stack pause failed; await shows failed '.counts.in_flight == 0' # likewise
+  busy; say killed; crash
+  until [ -z "$(pgrep -f "mktemp $world")" ]; do sleep 0.2; done # commands exit with their member
+  cp -r host world killed
+}
+
+for scenario in "${scenarios[@]}"; do "record_$scenario"; done
 rm -f ./*/data/LOCK ./*/data/*/LOG* ./*/data/*/*/LOG*
-tar c --sort=name --owner=0 --group=0 --mtime=@0 stopped killed planned permits states files | xz -9e >"$kept/directories.tar.xz"
+dirname ./*/said.json | cut -c3- | tar c --sort=name --owner=0 --group=0 --mtime=@0 -T - | xz -9e >"$kept/directories.tar.xz"
 ls -l "$kept/directories.tar.xz" >&2
