@@ -47,10 +47,12 @@ struct RecordedState {
 #[tokio::test]
 async fn released_logs_replay_to_identical_rows() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released");
-    let mut compared = 0;
-    for release in directories(&root).unwrap() {
+    let versions = fs::read_to_string(root.join("versions.txt")).unwrap();
+    let commits: Vec<&str> = versions.split_whitespace().skip(1).step_by(2).collect();
+    assert!(!commits.is_empty(), "no release is recorded");
+    for commit in commits {
         let unpacked = tempfile::tempdir().unwrap();
-        let archive = release.join("directories.tar.xz");
+        let archive = root.join(commit).join("directories.tar.xz");
         let tar = Command::new("tar")
             .arg("xJf")
             .arg(&archive)
@@ -58,14 +60,15 @@ async fn released_logs_replay_to_identical_rows() {
             .arg(unpacked.path())
             .status();
         assert!(tar.unwrap().success(), "{}", archive.display());
+        let mut unapplied = 0;
         for directory in directories(unpacked.path()).unwrap() {
-            let name = format!("{} {}", release.display(), directory.display());
-            compared += replay_and_compare(&directory)
+            unapplied += replay_and_compare(&directory)
                 .await
-                .unwrap_or_else(|reason| panic!("{name}: {reason}"));
+                .unwrap_or_else(|reason| panic!("{commit} {}: {reason}", directory.display()));
         }
+        // Otherwise the tests that start members on these directories would apply no old entry.
+        assert!(unapplied > 0, "no log of {commit} has an unapplied tail");
     }
-    assert!(compared > 0, "no recorded release data was found");
 }
 
 fn directories(root: &Path) -> io::Result<Vec<PathBuf>> {
@@ -77,8 +80,9 @@ fn directories(root: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Replays the log that an earlier release wrote to `directory`, and compares the resulting rows
-/// with each state snapshot from that release. Returns the number of snapshots compared.
-async fn replay_and_compare(directory: &Path) -> Result<usize, String> {
+/// with each state snapshot from that release. Returns the number of entries after the last
+/// snapshot, which a member applies when it starts.
+async fn replay_and_compare(directory: &Path) -> Result<u64, String> {
     let to_message = |error: io::Error| error.to_string();
     let seals = open_seals(directory).map_err(to_message)?;
     let mut states = vec![directory.join("data/state")];
@@ -118,7 +122,7 @@ async fn replay_and_compare(directory: &Path) -> Result<usize, String> {
     }
     let last = log.last().map_or(0, |last| last.index);
     replay.apply_through(last).await.map_err(to_message)?;
-    Ok(written.len())
+    Ok(last - written.last().map_or(0, |state| state.index))
 }
 
 /// Returns the data keys of a recording, which has none unless it includes a master key. Rows are
@@ -231,7 +235,7 @@ async fn explain(
     let mut text = format!(
         "after entry {}, {} rows differ between this build and the release that recorded the \
          log. Changes to command behavior or row encoding require a new feature level; see \
-         statemachine/src/level.rs. First differences:",
+         statemachine/model/src/level.rs. First differences:",
         expected.index,
         differ.len()
     );

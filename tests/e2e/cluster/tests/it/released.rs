@@ -6,6 +6,7 @@
 mod files;
 mod permits;
 mod planned;
+mod repository;
 mod states;
 
 use std::{
@@ -16,7 +17,7 @@ use std::{
     process::Command,
 };
 
-use anneal_statemachine::level::NEWEST;
+use anneal_statemachine::level::{NEWEST, OLDEST_LIVE};
 use anneal_test_harness::{
     Anneal, CommandOutput, Daemon, Launch, MemberProcess, TEST_TIMEOUT, Variables, eventually,
     free_address, provider,
@@ -62,30 +63,34 @@ recordings! {
     v0_2_0 "9944062c" {
         stopped_directory_still_works: "stopped" => [use_stopped_directory],
         killed_work_finishes: "killed" => [finish_killed_work],
-        plans_finish_at_the_recorded_level: "planned" => [planned::finish],
         plans_finish_after_an_upgrade: "planned" => [upgrade, planned::finish],
     }
     v0_3_0 "0912fdda" {
         stopped_directory_still_works: "stopped" => [use_stopped_directory],
         killed_work_finishes: "killed" => [finish_killed_work],
-        plans_finish_at_the_recorded_level: "planned" => [planned::finish],
         plans_finish_after_an_upgrade: "planned" => [upgrade, planned::finish],
-        permits_apply_at_the_recorded_level: "permits" => [permits::finish],
         permits_apply_after_an_upgrade: "permits" => [upgrade, permits::finish],
-        states_continue_at_the_recorded_level: "states" => [states::finish],
         states_continue_after_an_upgrade: "states" => [upgrade, states::finish],
     }
     v0_4_0 "12486eb21" {
         stopped_directory_still_works: "stopped" => [use_stopped_directory],
         killed_work_finishes: "killed" => [finish_killed_work],
-        plans_finish_at_the_recorded_level: "planned" => [planned::finish],
         plans_finish_after_an_upgrade: "planned" => [upgrade, planned::finish],
-        permits_apply_at_the_recorded_level: "permits" => [permits::finish],
         permits_apply_after_an_upgrade: "permits" => [upgrade, permits::finish],
-        states_continue_at_the_recorded_level: "states" => [states::finish],
         states_continue_after_an_upgrade: "states" => [upgrade, states::finish],
-        files_are_used_at_the_recorded_level: "files" => [files::finish],
         files_are_used_after_an_upgrade: "files" => [upgrade, files::finish],
+    }
+    v0_5_0 "8f25367f0" {
+        stopped_directory_still_works: "stopped" => [use_stopped_directory],
+        killed_work_finishes: "killed" => [finish_killed_work],
+        plans_finish_after_an_upgrade: "planned" => [upgrade, planned::finish],
+        permits_apply_after_an_upgrade: "permits" => [upgrade, permits::finish],
+        states_continue_after_an_upgrade: "states" => [upgrade, states::finish],
+        files_are_used_after_an_upgrade: "files" => [upgrade, files::finish],
+        repository_continues_at_the_recorded_level: "repository" => [repository::finish],
+        repository_continues_after_an_upgrade: "repository" => [upgrade, repository::finish],
+        backup_is_restored: "repository" => [repository::restore_backup],
+        local_state_still_works: "repository" => [repository::use_local_state],
     }
 }
 
@@ -234,6 +239,11 @@ fn ok(anneal: &Anneal, command: &str) -> CommandOutput {
     anneal.ok(&command.split(' ').collect::<Vec<&str>>())
 }
 
+/// Like [`ok`], but parses the command's output.
+fn json(anneal: &Anneal, command: &str) -> Value {
+    serde_json::from_str(&ok(anneal, command).out).expect(command)
+}
+
 /// Like [`ok`], but asserts that the command fails with `reason` in its error.
 fn refused(anneal: &Anneal, command: &str, reason: &str) {
     let output = anneal.run(&command.split(' ').collect::<Vec<&str>>());
@@ -318,6 +328,9 @@ impl Recording {
             _backend: None,
             _unpacked: unpacked,
         };
+        if recording.level < 5 {
+            correct_held_repair(&mut recording);
+        }
         if recording.home.join("root").exists() {
             recording.restore_root();
         }
@@ -342,20 +355,22 @@ impl Recording {
         }
     }
 
-    /// Starts a member that keeps its feature level, and returns a CLI in the restored sources.
+    /// Starts a member, and returns a CLI in the restored sources.
     fn start_in_sources(&mut self) -> Anneal {
-        self.start(&["--raise-level-after", "never"]);
+        self.start(&[]);
         let sources = Path::new(OBJECTS_ROOT).join("sources");
         Anneal::against(&self.listen, &sources).with_variables(self.variables.clone())
     }
 
+    /// Starts a member that raises its feature level only as far as it must to serve requests.
     fn start(&mut self, flags: &[&str]) -> Anneal {
         let launch = Launch {
             listen: self.listen.clone(),
             variables: self.variables.clone(),
             ..Launch::new(self.home.join("data"))
         };
-        let launch = launch.with_flags(&["--host-id", "released-host"]);
+        let launch =
+            launch.with_flags(&["--host-id", "released-host", "--raise-level-after", "never"]);
         let member = self
             .member
             .insert(MemberProcess::start(launch.with_flags(flags)));
@@ -455,11 +470,12 @@ fn stack_snapshot(anneal: &Anneal, stack: &str) -> Value {
         "--template",
     ];
     let events = query("events").as_array().map_or(0, Vec::len);
+    let shown = query("show");
     serde_json::json!({
-        "stack": query("show"),
+        "outputs": shown["outputs"],
+        "stack": shown,
         "template": anneal.ok(&template).out,
         "resources": query("resources"),
-        "outputs": query("outputs"),
         "events": events,
     })
 }
@@ -468,8 +484,17 @@ fn stack_snapshot(anneal: &Anneal, stack: &str) -> Value {
 /// with `--capacity 0`, so that no action can change the stacks.
 fn assert_output_unchanged(recording: &mut Recording) {
     let anneal = recording.start(&["--capacity", "0"]);
+    assert_level_is_live(recording, &anneal);
     assert_stacks_unchanged(recording, &anneal);
     recording.stop();
+}
+
+/// A member that answers has reached the oldest live level by itself, and has gone no further.
+fn assert_level_is_live(recording: &Recording, anneal: &Anneal) {
+    // The exit code says whether the cluster is healthy, which a member without capacity may not be.
+    let status = anneal.run(&["cluster", "status", "-o", "json"]);
+    let status: Value = serde_json::from_str(&status.out).expect("a status");
+    assert_eq!(status["feature_level"], recording.level.max(OLDEST_LIVE));
 }
 
 fn assert_stacks_unchanged(recording: &Recording, anneal: &Anneal) {
@@ -484,13 +509,13 @@ fn assert_stacks_unchanged(recording: &Recording, anneal: &Anneal) {
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
-/// Raises the feature level, and asserts that the stacks are still shown as they were recorded.
+/// Raises the feature level to the newest one, and asserts that the stacks are still shown as they were recorded.
 fn upgrade(recording: &mut Recording, _: &ObjectDirectory) {
     // Without capacity, no action can start before the level is raised.
     let anneal = recording.start(&["--capacity", "0"]);
+    assert_level_is_live(recording, &anneal);
     let upgraded = anneal.json(&["cluster", "upgrade"]).expect("an upgrade");
     assert_eq!(upgraded["feature_level"], NEWEST);
-    correct_held_repair(recording);
     assert_stacks_unchanged(recording, &anneal);
     recording.stop();
 }
@@ -505,7 +530,7 @@ fn use_stopped_directory(recording: &mut Recording, objects: &ObjectDirectory) {
     for stack in ["tree", "files"] {
         let template = anneal.ok(&["stack", "show", stack, "--template"]).out;
         fs::write(recording.home.join("same.yaml"), template).expect("a template");
-        let updated = anneal.json(&["stack", "update", stack, "-f", "same.yaml"]);
+        let updated = anneal.json(&["up", stack, "-f", "same.yaml", "--no-refresh"]);
         let old = &recording.recorded_output[&format!("default/{stack}")]["stack"]["revision"];
         assert_eq!(&updated.expect("an update")["revision"], old, "{stack}");
     }
@@ -514,9 +539,9 @@ fn use_stopped_directory(recording: &mut Recording, objects: &ObjectDirectory) {
     // removal policy and a scaling signal. Resubmitting the template must not undo that
     // resizing, so no new revision may be created.
     if let Some(old) = recording.recorded_output.get("default/pools") {
-        let updated = anneal.json(&["stack", "update", "pools", "--keep"]);
-        let revision = &updated.expect("an update")["revision"];
-        assert_eq!(revision, &old["stack"]["revision"]);
+        ok(&anneal, "apply --stack pools --yes");
+        let shown = json(&anneal, "stack show pools -o json");
+        assert_eq!(shown["revision"], old["stack"]["revision"]);
     }
 
     // The objects of the `files` stack no longer exist, so drift repair must recreate them.
@@ -535,15 +560,7 @@ fn use_stopped_directory(recording: &mut Recording, objects: &ObjectDirectory) {
     anneal.ok(&["stack", "resume", "halted", "--wait=90s"]);
     let halted = anneal.json(&["stack", "show", "halted"]).expect("a stack");
     assert_eq!(halted["status"], "converged");
-    let unprotected = [
-        "stack",
-        "update",
-        "files",
-        "-f",
-        "same.yaml",
-        "--protect=false",
-    ];
-    anneal.ok(&unprotected);
+    ok(&anneal, "up files -f same.yaml --protect=false");
     anneal.ok(&["stack", "delete", "files", "--wait=90s"]);
     assert_eq!(objects.names(), Vec::<String>::new());
 

@@ -5,10 +5,9 @@
 use std::fs;
 
 use anneal_test_harness::Anneal;
-use serde_json::Value;
 
 use super::{
-    ObjectDirectory, Recording, collect_differences, ok, read_json, refused, source, wait_for,
+    ObjectDirectory, Recording, collect_differences, json, ok, read_json, refused, source, wait_for,
 };
 
 pub(super) fn finish(recording: &mut Recording, objects: &ObjectDirectory) {
@@ -29,10 +28,6 @@ pub(super) fn finish(recording: &mut Recording, objects: &ObjectDirectory) {
 
 fn read(name: &str) -> String {
     fs::read_to_string(source(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
-}
-
-fn json(anneal: &Anneal, command: &str) -> Value {
-    serde_json::from_str(&ok(anneal, command).out).expect(command)
 }
 
 fn review_id(stack: &str) -> String {
