@@ -14,7 +14,7 @@ mod tasks;
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
-use std::{env, fs, io, panic, thread};
+use std::{fs, io, panic, thread};
 
 use anneal_budget::{self as budget, Exhausted};
 use anneal_budget::{Budget, Limits};
