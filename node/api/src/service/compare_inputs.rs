@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 
 use anneal_changes::configuration::{last_apply, publication};
-use anneal_changes::submission::{StackReader as _, SubmitError, namespace};
+use anneal_changes::submission::{SubmitError, namespace};
 use anneal_definition::source_stack::{RECORD_PREFIX, SourceOutput, SourceOutputs, SourceStack};
 use anneal_proto::v1;
 use anneal_statemachine::{StateMachine, access::Role, id::StackId};

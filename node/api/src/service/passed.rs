@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use anneal_changes::configuration::{
     ReplicaStacks, RunRecord, StoredStacks as _, TokenChoice, check_may_pass_credentials,
 };
-use anneal_changes::submission::{ReceivedSubmission, StackReader as _, SubmitError};
+use anneal_changes::submission::{ReceivedSubmission, SubmitError};
 use anneal_policy::Policy;
 use anneal_proto::v1;
 use anneal_statemachine::{StateMachine, id::StackId};
