@@ -2,7 +2,7 @@
 
 use crate::program::Member;
 use anneal_test_support::{TEST_TIMEOUT, eventually};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const STACK: &str = "heat_template_version: 2021-04-16
 resources:
@@ -15,19 +15,17 @@ resources:
 #[test]
 fn blocked_resource_reports_missing_label() {
     let directory = tempfile::tempdir().expect("a directory");
-    std::fs::write(directory.path().join("s.yaml"), STACK).expect("a template");
-    let template = directory.path().join("s.yaml").display().to_string();
+    // `stack adopt` creates a stack without waiting for its resources.
+    let export = directory.path().join("s.json").display().to_string();
+    std::fs::write(&export, json!({ "template": STACK }).to_string()).expect("an export");
     let member = Member::start(directory.path(), &["zone=a", "disk=ssd"]);
 
     let engines = member.run_client(&["engine", "list", "-o", "json"]);
     let engines: Value = serde_json::from_str(&engines.stdout).expect("an array");
-    assert_eq!(
-        engines[0]["labels"],
-        serde_json::json!(["zone=a", "disk=ssd"])
-    );
+    assert_eq!(engines[0]["labels"], json!(["zone=a", "disk=ssd"]));
 
-    let created = member.run_client(&["up", &template]);
-    assert_eq!(created.code, 3, "{}", created.stderr);
+    let created = member.run_client(&["stack", "adopt", "s", "-f", &export]);
+    assert_eq!(created.code, 0, "{}", created.stderr);
     for arguments in [
         ["resource", "explain", "s", "disk"].as_slice(),
         &["resource", "show", "s", "disk"],

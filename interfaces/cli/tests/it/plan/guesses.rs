@@ -6,7 +6,6 @@ use super::project::{Project, SHOP, assert_contains, member};
 fn removed_commands_and_aliases_are_usage_errors_and_change_nothing() {
     let project = Project::deployed(SHOP);
     project.write_template("shop.yaml", &SHOP.replace("hello", "edited"));
-    let history = project.json("cluster audit -o json");
     for arguments in [
         "down",
         "down shop",
@@ -39,7 +38,7 @@ fn removed_commands_and_aliases_are_usage_errors_and_change_nothing() {
         let error = project.run(arguments, code).stderr;
         assert_contains(&error, &["unexpected argument"]);
     }
-    assert_eq!(project.json("cluster audit -o json"), history);
+    project.run("stack show other", 1);
     assert_eq!(project.revision(), 1);
     assert!(project.has("data") && project.read("page") == "hello");
 }

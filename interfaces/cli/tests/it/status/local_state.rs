@@ -36,6 +36,14 @@ fn exit_code(process: &mut Daemon) -> Option<i32> {
     status.code()
 }
 
+/// Creates `stack` from the template in `file`. Unlike `up`, this returns at the commit.
+fn commit_new_stack(project: &Project, file: &str, stack: &str) {
+    let template = fs::read_to_string(project.path(file)).expect("a template");
+    let export = serde_json::json!({ "template": template });
+    fs::write(project.path("export.json"), export.to_string()).expect("a file");
+    project.run(&format!("stack adopt {stack} -f export.json"), 0);
+}
+
 pub(super) fn start_ui(project: &Project) -> Daemon {
     let ui = project.spawn("ui --no-browser", "ui.log");
     wait_for_text("serving the web UI", || ui.log());
@@ -71,7 +79,7 @@ fn interrupted_up_is_explained_by_the_missing_command_not_by_a_drain() {
 fn drained_member_is_still_explained_by_the_drain() {
     let project = Project::in_cluster(FILE);
     project.run("cluster drain 1", 0);
-    project.run("up app.yaml --wait=0", 4);
+    commit_new_stack(&project, "app.yaml", "app");
     project.wait_for("stack explain app", "anneal cluster undrain");
 }
 
@@ -166,10 +174,7 @@ fn commands_name_the_unfinished_work_of_other_stacks() {
         1,
         "{output}"
     );
-    let template = fs::read_to_string(project.path("other.yaml")).expect("a template");
-    let export = serde_json::json!({ "template": template, "resources": {} });
-    fs::write(project.path("third.json"), export.to_string()).expect("a file");
-    project.run("stack adopt third -f third.json --namespace team", 0);
+    commit_new_stack(&project, "other.yaml", "third --namespace team");
     let note = [
         "has an unfinished change",
         "stack resume third --namespace team --wait",
