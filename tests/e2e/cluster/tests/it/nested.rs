@@ -4,7 +4,7 @@
 use std::{fs, path::Path};
 
 use anneal_test_harness::{Anneal, Cluster, TEST_TIMEOUT, eventually};
-use serde_json::{Value, json};
+use serde_json::json;
 use tempfile::TempDir;
 
 const STACK: &str = "heat_template_version: 2021-04-16
@@ -274,12 +274,7 @@ fn pause_between_batches_survives_member_restart() {
             .as_secs()
             >= 4
     );
-    let again = anneal.submit(&update);
-    assert!(
-        again.out.contains(": no changes, revision"),
-        "{}",
-        again.out
-    );
+    assert_creates_no_revision(&anneal, "rolled", &update[1..]);
 }
 
 const POOL: &str = "heat_template_version: 2021-04-16

@@ -108,7 +108,7 @@ fn secret_sets_a_parameter_of_its_namespace_and_is_never_stored_in_plain_text() 
     anneal.ok(&["up", "old.yaml", "-p", "password=first-value"]);
     let token = anneal.ok(&["token", "create", "eve", "--role", "viewer"]);
     fs::write(cluster.dir().join("eve.token"), token.out).unwrap();
-    let shown = anneal.ok(&["stack", "show", "old", "--token-file", "eve.token"]);
+    let shown = anneal.ok(&["output", "--stack", "old", "--token-file", "eve.token"]);
     assert!(!shown.out.contains("first-value"), "{shown:?}");
 }
 

@@ -265,7 +265,7 @@ impl Fixture {
 
     fn plant_other_stacks(&mut self) {
         self.run("up legacy -f legacy.yaml --wait");
-        self.submit(" deleted -f failing.yaml -e defaults.yaml");
+        self.submit("deleted -f failing.yaml -e defaults.yaml");
         self.wait_for_resources(DELETED_STACK, "nested/printer");
         let stack = self.cli().json(&["stack", "show", DELETED_STACK]);
         self.deleted_stack_id = stack.expect("a stack")["id"].as_u64().expect("an id");
@@ -273,11 +273,11 @@ impl Fixture {
     }
 
     fn plant_main_stack(&mut self) {
-        self.submit(" vault -f vault.yaml -e old.yaml");
+        self.submit("vault -f vault.yaml -e old.yaml");
         self.wait_for_resources(STACK, "conditional/copy");
         self.note_generated("rotated", "value");
         self.run("stack snapshot take vault");
-        self.submit(" vault -f vault.yaml -e new.yaml -p salt=PUBLIC-parameter-2");
+        self.submit("vault -f vault.yaml -e new.yaml -p salt=PUBLIC-parameter-2");
         // Check that the `id` and `reason` fields of a signal are redacted too. The server that
         // sends a signal could put a secret in any field.
         let secret = "PLANTED-new-parameter";

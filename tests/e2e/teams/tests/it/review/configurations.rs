@@ -140,7 +140,9 @@ async fn review_that_creates_a_stack_reads_terraforms_state_again() {
         (format!("review apply {id}"), id)
     };
     let stale = "has changed since the plan";
-    let (create, _) = approved(ann.review_id("tofu plan -request-review"));
+    ann.ok("tofu plan -request-review");
+    let reviews = ann.json("review list");
+    let (create, _) = approved(reviews[0]["id"].as_str().unwrap().to_owned());
     write(1);
     ann.fails(&create, stale);
 

@@ -3,6 +3,7 @@
 
 use std::fs;
 
+use anneal_client::{ResourceName, StackName};
 use anneal_test_harness::{TEST_TIMEOUT, eventually, skip};
 use serde_json::{Value, json};
 
@@ -114,7 +115,6 @@ fn teams_cannot_read_each_others_files_and_credentials() {
     for preview in [
         &["plan", "app.yaml", "--stack", "copy", "--adopt"][..],
         &["plan", "app.yaml", "--refresh"],
-        &["plan", "app.yaml", "--stack", "copy", "--import", "step=id"],
     ] {
         shared.template("app", json!({ "resources": planted }));
         fs::write(red.join("reader"), "").unwrap();
@@ -125,6 +125,17 @@ fn teams_cannot_read_each_others_files_and_credentials() {
             "{preview:?}: {output:?}"
         );
     }
+    fs::write(red.join("reader"), "").unwrap();
+    let reply = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let client = shared.cluster.connector().client(TEST_TIMEOUT).unwrap();
+        let step = ResourceName::new(StackName::within("red", "app"), "step");
+        client.preview_import(&step, "id").await
+    });
+    assert_eq!(
+        of_red("reader"),
+        format!("{RED} red-credential\n"),
+        "{reply:?}"
+    );
 
     // After a secret is rotated, the next `read` command and the next process restart get the new
     // value. The rotation has no other effect.

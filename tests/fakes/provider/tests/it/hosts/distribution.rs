@@ -69,8 +69,8 @@ fn missing_provider_error_suggests_install_command() {
         "the error suggests the install command",
         TEST_TIMEOUT,
         || {
-            let rejected = anneal.run(&["up", "stack.yaml", "--no-refresh"]);
-            let is_reported = rejected.code != 0 && rejected.err.contains(expected);
+            let rejected = anneal.try_submit(&["stack.yaml"]);
+            let is_reported = rejected.as_ref().is_err_and(|it| it.contains(expected));
             is_reported
                 .then_some(())
                 .ok_or_else(|| format!("{rejected:?}"))

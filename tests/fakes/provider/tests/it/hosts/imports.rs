@@ -59,28 +59,23 @@ fn import_rejects_object_owned_by_another_stack() {
         &["rehearsed: nothing was done"],
     );
     let import = format!("it={}", created[0]);
-    let import = ["up", "second.yaml", "--import", &import, "--no-refresh"];
+
     // The failed create is retried in the background, and an import is refused during an attempt.
     let import_between_attempts = || {
         eventually("no attempt is in progress", TEST_TIMEOUT, || {
-            let output = anneal.run(&import);
-            if output.err.contains("is in progress") {
-                return Err(output.err);
+            match anneal.try_submit(&["second.yaml", "--import", &import]) {
+                Err(error) if error.contains("is in progress") => Err(error),
+                result => Ok(result),
             }
-            Ok(output)
         })
     };
-    let rejected = import_between_attempts();
+    let rejected = import_between_attempts().expect_err("the object has an owner");
     let held = format!("physical id {} is held by another instance", created[0]);
-    assert!(
-        rejected.code != 0 && rejected.err.contains(&held),
-        "{rejected:?}"
-    );
+    assert!(rejected.contains(&held), "{rejected}");
 
     // An abandoned object can be imported.
     anneal.ok(&["stack", "abandon", "first", "--wait=60s"]);
-    let imported = import_between_attempts();
-    assert_eq!(imported.code, 0, "{imported:?}");
+    import_between_attempts().expect("the object has no owner");
     fixture.wait_for_convergence("second");
     assert_eq!(fixture.created(), created);
 }
