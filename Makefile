@@ -36,8 +36,7 @@ BUILD = $(FASTER) $(CARGO) build
 
 # Prints the cost of a cold build if nothing was built with this profile yet. Usage: PROFILE
 first-build = @[ -d "$(CARGO_TARGET_DIR)/$(1)/build" ] || echo "This is the first build. $(COST_$(1))"
-COST_debug = make test takes about half an hour on two slow cores.
-COST_demo = The demo takes about 15 minutes on two slow cores.
+COST_debug = It takes about 20 minutes on two slow cores.
 COST_release = A release build takes about 70 minutes of CPU time on slow cores.
 
 # Prints the documented targets that start with PREFIX, without that prefix. Usage: PREFIX
@@ -112,13 +111,13 @@ lint-workflows: ## Check the GitHub workflows with actionlint and ShellCheck (ne
 # tests/tiers.toml defines the tiers. A selection by CRATE or ONLY ignores them.
 test: TIER = $(if $(CRATE)$(ONLY),all,test)
 test-all: TIER = all
-# The tests that neither `make verify` nor `make test` runs.
+# CI's tests that neither `make verify` nor `make test` runs.
 test-rest: TIER = rest
 test-long: TIER = long
 
 test: ## Run the unit and in-process tests and the main end-to-end tests, or any that you select (CRATE=node ONLY=members::)
 test-all: ## Run every test, including the browser tests, chaos runs and simulations
-test-long: ## Repeat the simulations, chaos runs and property tests with all their seeds and at full size (CRATE, ONLY)
+test-long: ## Repeat the simulations, chaos runs and property tests at full size, and run the tests that CI omits (CRATE, ONLY)
 test test-all test-rest test-long: test-setup
 	@CARGO="$(CARGO)" python3 -B tests/tools/runner $(TIER) --crates "$$CRATE" --only "$$ONLY"
 
@@ -179,12 +178,7 @@ demo: ## Run the demo: three members apply stacks, lose their leader's host, rep
 
 demo-aws: ## Run the demo with the Terraform AWS provider against a local AWS mock
 	@scripts/setup.sh curl
-	@bin=$$(scripts/demo-binary.sh openpgp) && scripts/demo-aws.sh "$$bin" "$(CARGO_TARGET_DIR)/demo-aws"
-
-# An unoptimized binary without optional features, which is the quickest to build from nothing.
-demo-binary: setup
-	$(call first-build,demo)
-	@$(BUILD) --profile demo --locked -p anneal --bin anneal --no-default-features --features "server $(FEATURES)"
+	@bin=$$(scripts/demo-binary.sh) && scripts/demo-aws.sh "$$bin" "$(CARGO_TARGET_DIR)/demo-aws"
 
 demo-openstack: openstack-cloud setup ## Run the demo on the OpenStack cloud set in the environment (IMAGE=tiny FLAVOR=m1.nano PUBLIC_NETWORK=public)
 	$(call first-build,release)
@@ -231,12 +225,12 @@ upgrade-test: chaos-build ## Test a rolling upgrade from the last release, and a
 		--members $(MEMBERS) --learners $(LEARNERS) --only kill_leader,kill_follower,kill_all,restart,hand,one_more \
 		--report "$(CARGO_TARGET_DIR)/upgrade-$(SEED).json" --keep "$(CARGO_TARGET_DIR)/upgrade-$(SEED)"
 
-released-test: $(if $(ANNEAL),,debug-binary) ## Run the unedited Python tests and guide commands of earlier releases (RELEASE=0.2.0 ONLY=tutorial,test_worker ANNEAL=path)
+released-test: $(if $(ANNEAL),,debug-binary) ## Run the unedited guide commands and Python tests of the last release (ONLY=tutorial,test_waiting ANNEAL=path)
 	@scripts/setup.sh git jq openssl python3 python3-venv
 	@python=$$(scripts/venv.sh test) && python3 -B scripts/released-test --anneal "$(or $(ANNEAL),$(DEBUG_BINARY))" \
-		--python "$$python" --logs "$(CARGO_TARGET_DIR)/released-test" --release "$$RELEASE" --only "$$ONLY"
+		--python "$$python" --logs "$(CARGO_TARGET_DIR)/released-test" --only "$$ONLY"
 
-semver: ## Check the public Rust API against the last release with cargo-semver-checks
+semver: ## Check the documented Rust API against the last release with cargo-semver-checks
 	@scripts/setup.sh git python3
 	@CARGO="$(CARGO)" scripts/semver.sh
 

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# Prints the directory of a binary for the demos, and builds as little as possible to get one.
-#
-# Usage: demo-binary.sh [FEATURE]. A binary that is built only for the demo has FEATURE besides `server`.
+# Prints the directory of a binary for the demos. Unless a current one exists, builds the binary of the
+# tests, so that `make test` compiles none of it again.
 set -euo pipefail
 CDPATH= cd -P "$(dirname "$0")/.."
 target=${CARGO_TARGET_DIR:-target}
@@ -19,11 +18,5 @@ is_current() { # BINARY
 for profile in release debug; do
   if is_current "$target/$profile/anneal"; then echo "$target/$profile"; exit; fi
 done
-if [ -e "$target/debug/anneal" ]; then
-  # The tests have compiled the dependencies.
-  make --no-print-directory debug-binary >&2
-  echo "$target/debug"
-else
-  make --no-print-directory demo-binary FEATURES="${1:-}" >&2
-  echo "$target/demo"
-fi
+make --no-print-directory debug-binary >&2
+echo "$target/debug"

@@ -14,6 +14,6 @@ run() {
 
 run anneal labels:: superseded:: surface_answers:: terminal:: tls::
 run anneal-test-configurations --include-ignored client:: cluster::access:: cluster::crashes::saved_plan \
-  commands::{backend_requires,concurrent,directories,errors,saved_plan_applies,upload} \
   edits::{instances,removed,taint} showing::{saved_plan,state,streams}
+run anneal-test-core commands::{backend_requires,concurrent,directories,errors,saved_plan_applies,upload}
 run anneal-test-teams review::configurations:: review::entry_points:: review::templates:: sso::login::

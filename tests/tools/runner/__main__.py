@@ -110,7 +110,8 @@ def main() -> int:
     results = run(tests, tiers, arguments.tier, choose_slots(arguments.slots), workspace.target)
     print(f"\nBuilt in {built - started:.0f} s, and ran in {time.monotonic() - built:.0f} s.\n")
     left_out = [test for test in candidates if not tiers.includes(arguments.tier, test)]
-    print(report.summary(results, [] if arguments.tier in ("rest", "long") else left_out, tiers))
+    unbuilt = tiers.suites if arguments.tier == "test" else []
+    print(report.summary(results, [] if arguments.tier in ("rest", "long") else left_out, unbuilt, tiers))
     return 101 if any(result.outcome == "failed" for result in results) else 0
 
 

@@ -36,12 +36,13 @@ def section(title: str, lines: Iterable[str]) -> str:
     return f"{title}:\n{body}\n" if body else ""
 
 
-def summary(results: list[Result], left_out: list[Test], tiers: Tiers) -> str:
+def summary(results: list[Result], left_out: list[Test], unbuilt: list[str], tiers: Tiers) -> str:
     slowest = (f"{it.seconds:6.1f} s  {it.test}" for it in slowest_first(results)[:SLOWEST])
     skipped = (f"{it.test}: {it.text}" for it in results if it.outcome == "skipped")
     failed = (f"make test CRATE={it.test.crate} ONLY={it.test.name}" for it in results if it.outcome == "failed")
     sizes = Counter(map(tiers.group, left_out))
-    groups = (f"{size:4} {group.name}" for group, size in sizes.most_common() if group)
+    groups = [f"{size:4} {group.name}" for group, size in sizes.most_common() if group]
+    groups += [f" all tests of {crate}" for crate in unbuilt]
     return (
         section("Slowest tests", slowest)
         + section("Skipped", sorted(skipped))

@@ -70,11 +70,19 @@ class Tiers:
     groups: list[Group]
     # The tests that `make test-long` repeats with more seeds, cases or rounds, including unit tests.
     long: Selection = field(default_factory=dict)
+    # The integration tests that `make test-long` runs instead of CI.
+    long_only: Selection = field(default_factory=dict)
+    # The crates that `make test` does not build.
+    suites: list[str] = field(default_factory=list)
 
     def __post_init__(self) -> None:
-        require(is_list(self.binaries), "`binaries` must be a list of crates")
-        selections = (self.check, self.test, self.long)
-        require(all(map(is_selection, selections)), "[check], [test] and [long] must map crates to lists of names")
+        require(is_list(self.binaries) and is_list(self.suites), "`binaries` and `suites` must be lists of crates")
+        require(all(map(is_selection, self.selections())), "each tier must map crates to lists of names")
+        for crate in self.suites:
+            require(crate not in {*self.check, *self.test}, f"`make test` lists tests of '{crate}', but does not build it")
+
+    def selections(self) -> list[Selection]:
+        return [self.check, self.test, self.long, self.long_only]
 
     @classmethod
     def read(cls) -> "Tiers":
@@ -89,27 +97,34 @@ class Tiers:
         return next((group for group in self.groups if contains(group.tests, test)), None)
 
     def target(self, test: Test) -> str:
-        """Returns the make target that runs the test in CI."""
-        group = self.group(test)
-        return "test" if group is None or contains(self.check, test) or contains(self.test, test) else group.target
+        """Returns the make target that runs the test, in CI or every night."""
+        if contains(self.check, test) or contains(self.test, test):
+            return "test"
+        if contains(self.long_only, test):
+            return "test-long"
+        if group := self.group(test):
+            return group.target
+        return "test-all" if test.crate in self.suites else "test"
 
     def includes(self, tier: str, test: Test) -> bool:
         match tier:
             case "check":
-                return self.target(test) != "test-all"
+                return self.target(test) in ("test", "verify")
             case "test":
                 return self.target(test) == "test"
             case "rest":
                 return self.target(test) == "test-all"
             case "long":
-                return lists(self.long, test)
+                return lists(self.long, test) or contains(self.long_only, test)
             case _:
                 return True
 
     def crates(self, tier: str, crates: list[str]) -> list[str]:
         """Leaves out the crates that have no test in the tier, so that they are not built."""
         if tier == "long":
-            return [crate for crate in crates if crate in self.long]
+            return [crate for crate in crates if crate in self.long or crate in self.long_only]
+        if tier == "test":
+            crates = [crate for crate in crates if crate not in self.suites]
         if tier in ("test", "rest") and any(group.target == "verify" for group in self.groups):
             return [crate for crate in crates if crate != VERIFIED_CRATE]
         return crates
@@ -127,8 +142,8 @@ class Tiers:
 
     def check_names(self, crates: list[str], built: list[str], tests: list[Test]) -> None:
         """Rejects a name that matches nothing, so that a renamed test cannot silently leave its tier."""
-        binaries: Selection = {crate: [] for crate in self.binaries}
-        for selection in (binaries, self.check, self.test, self.long, *(group.tests for group in self.groups)):
+        named: Selection = {crate: [] for crate in self.binaries + self.suites}
+        for selection in (named, *self.selections(), *(group.tests for group in self.groups)):
             for crate, names in selection.items():
                 if crate not in crates:
                     raise UsageError(f"{PATH} names the crate '{crate}', which does not exist")

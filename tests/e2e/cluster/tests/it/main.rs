@@ -1,11 +1,7 @@
-//! End-to-end tests, run against real processes, and checks of the repository itself.
+//! End-to-end tests, run against real processes, and tests of the build scripts.
 
-mod access;
-mod backup;
 mod browser;
-mod build_cost;
 mod build_prerequisites;
-mod changes;
 mod chaos_operator;
 mod chaos_runs;
 mod consent;
@@ -13,7 +9,6 @@ mod demo;
 mod deployments;
 mod drift_codes;
 mod drift_repair;
-mod failover;
 mod failpoints;
 mod fatal;
 mod grpc;
@@ -27,7 +22,6 @@ mod limits;
 mod logs;
 mod lost_creates;
 mod make_test;
-mod members;
 mod nested;
 mod openstack;
 mod read_only;

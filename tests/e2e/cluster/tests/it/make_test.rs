@@ -250,6 +250,29 @@ fn crate_that_only_make_verify_runs_is_not_built() {
 }
 
 #[test]
+fn suite_is_not_built_by_make_test_but_runs_with_the_rest() {
+    let workspace = Workspace::new();
+    workspace.write("tests/tiers.toml", &format!("suites = ['template']{TIERS}"));
+    workspace.assert_run(&["rest", "--only=holds"], 0, "\n1 passed, 0 failed\n");
+    workspace.write("template/src/lib.rs", "does not compile");
+    let ending = "all tests of template\n\n1 passed, 0 failed\n";
+    workspace.assert_run(&["test", "--only=holds"], 0, ending);
+
+    workspace.write("tests/tiers.toml", &format!("suites = ['tests']{TIERS}"));
+    workspace.assert_run(&["test"], 2, "but does not build it\n");
+}
+
+#[test]
+fn long_only_test_runs_in_the_long_tier_instead_of_ci() {
+    let workspace = Workspace::new();
+    let tiers = format!("long_only = {{ tests = ['slow::left_out'] }}{TIERS}");
+    workspace.write("tests/tiers.toml", &tiers);
+    let ending = "no test name contains 'left_out'\n";
+    workspace.assert_run(&["rest", "--only=left_out"], 2, ending);
+    workspace.assert_run(&["long"], 0, "\n1 passed, 0 failed\n");
+}
+
+#[test]
 fn background_tests_take_no_slot_and_have_the_lowest_priority() {
     let workspace = Workspace::new();
     workspace.write(

@@ -6,10 +6,8 @@ mod calls;
 mod checks;
 mod client;
 mod cluster;
-mod commands;
 
 mod credentials;
-mod deferral;
 mod deferred_errors;
 mod deposed;
 mod destroy_by_name;
@@ -51,7 +49,6 @@ mod repairs;
 mod resolving;
 mod retention;
 mod reuse;
-mod secrets;
 mod sensitive_outputs;
 mod show_sensitive;
 mod showing;

@@ -3,6 +3,7 @@
 //! The checks read source files and manifests only. They discover the workspace's crates, so a new
 //! crate needs nothing but a rule in `dependencies.rs` and an entry in the code map.
 
+mod build_cost;
 mod client;
 mod cycles;
 mod dependencies;

@@ -1,4 +1,4 @@
-//! Guards against changes that make the tests or the demo slow to compile.
+//! Guards against changes that make the tests slow to compile.
 
 use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
@@ -142,28 +142,5 @@ fn every_integration_test_file_is_a_module() {
                 directories.push(path);
             }
         }
-    }
-}
-
-#[test]
-fn demo_build_omits_expensive_dependencies() {
-    let tree = [
-        "tree",
-        "--package=anneal",
-        "--edges=no-dev",
-        "--prefix=none",
-    ];
-    let full = cargo(&tree);
-    let demo = cargo(&[&tree[..], &["--no-default-features", "--features=server"]].concat());
-    for name in [
-        "anneal-openstack",
-        "opentelemetry_sdk",
-        "pgp",
-        "russh",
-        "tikv-jemalloc-sys",
-    ] {
-        let line = format!("\n{name} v");
-        assert!(full.contains(&line), "the default build lacks {name}");
-        assert!(!demo.contains(&line), "`make demo` would compile {name}");
     }
 }
