@@ -139,9 +139,9 @@ def record_non_json_partial(ctx: anneal.Context) -> None:
 
 
 @anneal.step(undo=remove)
-def fail_after_partial(ctx: anneal.Context, method: str) -> None:
-    box = getattr(ctx, method)(make(ctx.key, method))
-    assert ctx.partial_result is ctx.half_made is box
+def fail_after_partial(ctx: anneal.Context) -> None:
+    box = ctx.record_partial(make(ctx.key, "part"))
+    assert ctx.partial_result is box
     raise ValueError("half-way")
 
 

@@ -50,9 +50,13 @@ async def hang_once(ctx: anneal.Context) -> str:
     return "finished"
 
 
+# The second attempt has the same limit, and must finish within that limit on a busy machine.
+STEP_TIMEOUT_SECONDS = 3
 hang = anneal.step(name="test::hang")(hang_once)
-hang_with_timeout = anneal.step(name="test::hang_with_timeout", timeout=1)(hang_once)
-hang_unrepeatable = anneal.step(name="test::hang_unrepeatable", timeout=1, lost="undo", undo=lambda: keys.append("undo"))(hang_once)
+hang_with_timeout = anneal.step(name="test::hang_with_timeout", timeout=STEP_TIMEOUT_SECONDS)(hang_once)
+hang_unrepeatable = anneal.step(
+    name="test::hang_unrepeatable", timeout=STEP_TIMEOUT_SECONDS, lost="undo", undo=lambda: keys.append("undo")
+)(hang_once)
 
 
 @anneal.step

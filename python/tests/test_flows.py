@@ -21,10 +21,10 @@ os.environ.update(WORLD=str(_TEMP_DIR / "world"), ANNEAL_FLOWS_DIR=str(_TEMP_DIR
 (_TEMP_DIR / "world").mkdir()
 
 import cloud
+from support import TIMEOUT_SECONDS, processes_using, wait_until
 
 import anneal
-
-TIMEOUT_SECONDS = 90
+import anneal.testing
 
 
 def journal() -> list[str]:
@@ -121,14 +121,24 @@ class Scripts(unittest.TestCase):
         assert output.decode().splitlines() == ["count(a)  1 of 2", "count(a)  2 of 2", "count(a)  done"]
 
     def test_concurrent_runs_share_member_and_last_stops_it(self) -> None:
-        path = write_script("two", "with anneal.flow(sys.argv[1]) as f: slow(float(sys.argv[2]))\nf.wait()")
-        long = subprocess.Popen([sys.executable, str(path), "long", "3"])
-        assert run(path, "short", "0").returncode == 0
+        body = """
+            @anneal.step
+            def gated():
+                (here / "begun").touch()
+                while not (here / "go").exists(): time.sleep(0.02)
+            with anneal.flow(sys.argv[1]) as f: gated() if sys.argv[1] == "long" else slow(0)
+            f.wait()
+            """
+        path = write_script("two", body)
+        flows = path.with_name("flows")
+        long = subprocess.Popen([sys.executable, str(path), "long"], env={**os.environ, "ANNEAL_FLOWS_DIR": str(flows)})
+        self.addCleanup(long.kill)
+        wait_until(path.with_name("begun").exists, "the first program's step")
+        assert run(path, "short", ANNEAL_FLOWS_DIR=str(flows)).returncode == 0
+        assert processes_using(flows)
+        path.with_name("go").touch()
         assert long.wait(TIMEOUT_SECONDS) == 0
-        deadline = time.monotonic() + TIMEOUT_SECONDS
-        while subprocess.run(["pgrep", "-f", "flows/two-"], stdout=subprocess.DEVNULL).returncode == 0:
-            assert time.monotonic() < deadline, "the member is still running"
-            time.sleep(0.1)
+        wait_until(lambda: not processes_using(flows), "the member to stop")
 
     def test_obsolete_pending_step_is_not_started(self) -> None:
         body = """
@@ -136,7 +146,6 @@ class Scripts(unittest.TestCase):
             def gated():
                 (here / "begun").touch()
                 while not (here / "go").exists(): time.sleep(0.02)
-                time.sleep(1)
                 return "text"
             with anneal.flow("release") as f: write(sys.argv[1], gated())
             f.wait()
@@ -552,9 +561,10 @@ class Flows(unittest.TestCase):
         path = write_script(
             "row",
             """
+            import os
             def back(made):
                 with open(here / "journal", "a") as journal: print(made, file=journal)
-                time.sleep(0.3)
+                if made == os.environ.get("DIE_AT"): os.kill(os.getpid(), 9)
             @anneal.step(undo=back)
             def put(name, after): return name
             flow = anneal.flow("row", start=False)
@@ -567,12 +577,8 @@ class Flows(unittest.TestCase):
         )
         assert run(path).returncode == 0
         undo_journal = path.parent / "journal"
-        first = subprocess.Popen([sys.executable, str(path), "undo"])
-        while not undo_journal.exists() or "4" not in undo_journal.read_text():
-            time.sleep(0.02)
-        first.kill()
-        first.wait()
-        assert "0" not in undo_journal.read_text(), "the undo finished before the kill"
+        assert run(path, "undo", DIE_AT="4").returncode == -signal.SIGKILL
+        assert undo_journal.read_text().split() == ["5", "4"]
         assert run(path, "undo").returncode == 0
         order = undo_journal.read_text().split()
         assert set(order) == set("012345"), order
@@ -673,59 +679,40 @@ class Flows(unittest.TestCase):
             cloud.echo(cloud.make_box(1)["id"])
         flow.wait(TIMEOUT_SECONDS)
 
-
-class Aliases(unittest.TestCase):
-    """Each standard name and its older alias behave identically."""
-
-    def setUp(self) -> None:
-        shutil.rmtree(cloud.WORLD)
-        cloud.WORLD.mkdir()
-
     def test_partial_result_is_undone(self) -> None:
-        for method in ("record_partial", "made"):
-            with anneal.flow(f"partial-{method}", on_failure="undo") as flow:
-                cloud.fail_after_partial(method)
-            with self.assertRaisesRegex(anneal.StepFailed, "half-way"):
-                flow.wait(TIMEOUT_SECONDS)
-            wait_for_entry(f"removed {method}")
+        with anneal.flow("partial", on_failure="undo") as flow:
+            cloud.fail_after_partial()
+        with self.assertRaisesRegex(anneal.StepFailed, "half-way"):
+            flow.wait(TIMEOUT_SECONDS)
+        wait_for_entry("removed part")
 
-    def test_made_records_and_returns_partial_result(self) -> None:
-        from anneal._wire import work
+    def test_flow_of_unregistered_steps_says_how_to_start_a_worker(self) -> None:
+        unserved = anneal.step(name="unserved::step")(identity)
+        # The local worker of this process would register the step with the shared member.
+        with (
+            anneal.testing.member(),
+            self.assertRaisesRegex(anneal.ClusterError, "run `python -m anneal worker MODULE`"),
+            anneal.flow("unserved", work=False),
+        ):
+            unserved(1)
 
-        ctx = anneal.Context(work.Call(), print)
-        assert ctx.made(result=1) == ctx.partial_result == 1
 
-    def test_half_made_sets_partial_result(self) -> None:
-        from anneal._wire import work
-
-        ctx = anneal.Context(work.Call(), print)
-        ctx.half_made = 1
-        assert ctx.partial_result == 1
-
-    def test_continue_and_go_on_submit_same_policy(self) -> None:
+class Options(unittest.TestCase):
+    def test_failure_policy_is_submitted(self) -> None:
         policies = []
-        for policy in ("continue", "go_on", "stop"):
+        for policy in ("continue", "stop", "undo"):
             header, _ = anneal.flow("policy", on_failure=policy)._submission(1)  # noqa: SLF001
             policies.append(header.options.on_failure)
-        assert policies == [1, 1, 2]
+        assert policies == [1, 2, 3]
 
     def test_step_is_stateful_unless_declared_otherwise(self) -> None:
         assert not anneal.step(name="state::kept")(identity).declaration().stateless
         assert anneal.step(name="state::none", stateful=False)(identity).declaration().stateless
 
-    def test_step_options_accept_both_names(self) -> None:
-        for options in ({"concurrency": 2, "previous_names": "old::name"}, {"at_a_time": 2, "former": "old::name"}):
-            step = anneal.step(name="aliases::step", **options)(identity)
-            assert step.concurrency == step.at_a_time == step.declaration().calls_at_a_time == 2
-            assert step.told() == step.declaration()
-            assert step.previous_names == step.former == ("old::name",)
-            step.at_a_time, step.former = 3, ()
-            assert (step.concurrency, step.previous_names) == (3, ())
-
-    def test_option_with_its_alias_is_rejected(self) -> None:
-        for option, alias, value in (("concurrency", "at_a_time", 2), ("previous_names", "former", "old::name")):
-            with self.assertRaisesRegex(TypeError, f"got both '{option}' and its alias '{alias}'"):
-                anneal.step(**{option: value, alias: value})(identity)
+    def test_step_keeps_its_concurrency_and_previous_names(self) -> None:
+        step = anneal.step(name="options::step", concurrency=2, previous_names="old::name")(identity)
+        assert step.concurrency == step.declaration().calls_at_a_time == 2
+        assert step.previous_names == ("old::name",)
 
 
 class LostMember(unittest.TestCase):

@@ -3,7 +3,7 @@
 import time
 from pathlib import Path
 
-from support import TIMEOUT_SECONDS
+from support import TIMEOUT_SECONDS, Sandbox
 
 import anneal
 from anneal._cluster import default_cluster
@@ -35,3 +35,23 @@ def runs_once(directory: Path, lease_seconds: int) -> bool:
 def test_step_outlasts_leases(tmp_path: Path) -> None:
     # On a busy machine, the short lease may really lapse.
     assert runs_once(tmp_path / "short", 1) or runs_once(tmp_path / "long", 6)
+
+
+def test_local_worker_stays_connected_while_a_step_holds_the_gil(sandbox: Sandbox) -> None:
+    source = """
+        import anneal, ctypes, logging, time
+        logging.basicConfig()
+        logging.getLogger("anneal").setLevel(logging.DEBUG)
+        @anneal.step
+        def compute(ctx):
+            # Longer than the member's ping interval (2 s) and timeout (10 s) together. `PyDLL` does not release the GIL.
+            ctypes.PyDLL(None).sleep(14)
+            time.sleep(0.5)
+            print("cancelled" if ctx.cancelled else "computed")
+        with anneal.flow("busy") as flow:
+            compute()
+        flow.wait(80)
+        """
+    program = sandbox.run(sandbox.write("busy.py", source))
+    assert program.stdout == "computed\n"
+    assert "lost the connection" not in program.stderr

@@ -135,7 +135,7 @@ def test_members_leak_no_threads_or_files() -> None:
     for _ in range(2):
         with testing.member():
             run_flow()
-    wait_until(lambda: usage() <= before, "threads and files to be released", timeout=20)
+    wait_until(lambda: usage() <= before, "threads and files to be released")
 
 
 def test_async_steps_run_on_callers_loop_while_time_is_skipped(anneal_member: testing.Member) -> None:

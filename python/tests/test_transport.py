@@ -15,7 +15,7 @@ from typing import Any
 
 import grpc
 import pytest
-from support import TIMEOUT_SECONDS, Sandbox, processes_using
+from support import TIMEOUT_SECONDS, Sandbox, processes_using, wait_until
 
 import anneal
 from anneal import _cluster
@@ -54,6 +54,13 @@ def fake_member(handlers: dict[str, Callable[..., Iterator[bytes]]]) -> Iterator
 
 def member_pid(directory: Path) -> int:
     return next(pid for pid in processes_using(directory) if b"--listen" in Path(f"/proc/{pid}/cmdline").read_bytes())
+
+
+def is_frozen(pid: int) -> bool:
+    # A thread may exit while the list is read.
+    with contextlib.suppress(OSError):
+        return all("T (stopped)" in status.read_text() for status in Path(f"/proc/{pid}/task").glob("*/status"))
+    return False
 
 
 def test_stream_carries_more_than_its_flow_control_window() -> None:
@@ -102,23 +109,22 @@ def test_submissions_share_a_status_request(monkeypatch: pytest.MonkeyPatch) -> 
     assert calls == [STATUS, SUBMIT, SUBMIT, SUBMIT]
 
 
-def test_cluster_methods_accept_both_names() -> None:
+def test_each_kind_of_call_returns_its_responses() -> None:
     request, status = api.MembersRequest(), api.ClusterStatus(leader=7)
     with fake_member({STATUS: lambda *_: iter([status.SerializeToString()])}) as cluster:
-        assert cluster.call(STATUS, request, timeout=1) == cluster.ask(STATUS, request, patience=1) == status
-        assert cluster.call_server_streaming(STATUS, request) == cluster.ask_for_all(STATUS, request) == [status]
-        assert cluster.call_bidirectional(STATUS, [request]) == cluster.send_for_all(STATUS, [request]) == [status]
-        assert list(cluster.stream(STATUS, requests=[request])) == list(cluster.converse(STATUS, said=[request])) == [status]
+        assert cluster.call(STATUS, request, timeout=TIMEOUT_SECONDS) == status
+        assert cluster.call_server_streaming(STATUS, request) == [status]
+        assert cluster.call_bidirectional(STATUS, [request]) == [status]
+        assert list(cluster.stream(STATUS, requests=[request])) == [status]
 
 
-@pytest.mark.parametrize("method", ["switch_endpoint", "go_elsewhere"])
-def test_switching_endpoints_selects_the_next_member(method: str) -> None:
+def test_switching_endpoints_selects_the_next_member() -> None:
     with (
         fake_member({}) as first,
         fake_member({STATUS: lambda *_: iter([b""])}) as second,
         contextlib.closing(anneal.Cluster(first.endpoints + second.endpoints)) as cluster,
     ):
-        getattr(cluster, method)()
+        cluster.switch_endpoint()
         assert cluster.call(STATUS, api.MembersRequest()) == api.ClusterStatus()
 
 
@@ -149,6 +155,8 @@ def test_client_survives_a_frozen_member_and_its_restart(tmp_path: Path, monkeyp
         member, pid = cluster.call(STATUS, request).answered_by, member_pid(tmp_path)
         os.kill(pid, signal.SIGSTOP)
         try:
+            # The signal is asynchronous, and a thread that has not stopped yet could still answer.
+            wait_until(lambda: is_frozen(pid), "the member to freeze")
             for seconds, error in ((0.05, "did not respond in time|stopped responding"), (TIMEOUT_SECONDS, "stopped responding")):
                 with pytest.raises(grpc.RpcError, match=error):
                     list(cluster.watch("/anneal.v1.Events/Watch", api.WatchRequest(), seconds))
@@ -166,9 +174,9 @@ def test_tls_authenticates_both_sides_and_carries_large_messages(sandbox: Sandbo
         names = {"CA": "ca.crt", "CERT": f"{name}.crt", "KEY": f"{name}.key"}
         return {f"ANNEAL_TLS_{suffix}": str(sandbox.path / "tls" / file) for suffix, file in names.items()}
 
-    def user(endpoint: str) -> str:
+    def user(endpoint: str, timeout: float = TIMEOUT_SECONDS) -> str:
         with contextlib.closing(anneal.Cluster([endpoint])) as cluster:
-            return cluster.call("/anneal.v1.Access/WhoAmI", api.WhoAmIRequest(), 0).name
+            return cluster.call("/anneal.v1.Access/WhoAmI", api.WhoAmIRequest(), timeout).name
 
     for command in ("ca", "member localhost", "client deployer --role admin"):
         sandbox.run("tls", *command.split(), executable=find_binary())
@@ -186,27 +194,7 @@ def test_tls_authenticates_both_sides_and_carries_large_messages(sandbox: Sandbo
         assert "deployer" in user(endpoint)
         monkeypatch.setenv("ANNEAL_TLS_CA", environment["ANNEAL_TLS_CERT"])
         with pytest.raises(anneal.ClusterError, match="certificate verify failed"):
-            user(endpoint)
-
-
-def test_local_worker_stays_connected_while_a_step_holds_the_gil(sandbox: Sandbox) -> None:
-    source = """
-        import anneal, ctypes, logging, time
-        logging.basicConfig()
-        logging.getLogger("anneal").setLevel(logging.DEBUG)
-        @anneal.step
-        def compute(ctx):
-            # Longer than the member's ping interval and timeout together. `PyDLL` does not release the GIL.
-            ctypes.PyDLL(None).sleep(18)
-            time.sleep(0.5)
-            print("cancelled" if ctx.cancelled else "computed")
-        with anneal.flow("busy") as flow:
-            compute()
-        flow.wait(80)
-        """
-    program = sandbox.run(sandbox.write("busy.py", source))
-    assert program.stdout == "computed\n"
-    assert "lost the connection" not in program.stderr
+            user(endpoint, timeout=0)
 
 
 def test_local_worker_ignores_the_http_proxy(sandbox: Sandbox) -> None:

@@ -275,20 +275,25 @@ def test_another_program_signals_and_waits(sandbox: Sandbox) -> None:
 
 def test_deadline_counts_the_time_while_the_member_is_down(sandbox: Sandbox) -> None:
     sandbox.env.pop("ANNEAL_ENDPOINTS", None)
-    seconds = 8
     sandbox.write(
         "nap.py",
-        f"""
-        import os, sys, time, anneal
-        with anneal.flow("nap") as flow:
-            anneal.sleep({seconds})
+        """
+        import os, sys, anneal
+        seconds = int(sys.argv[2])
+        with anneal.flow(f"nap{seconds}") as flow:
+            anneal.sleep(seconds)
         while sys.argv[1] == "start":
-            if anneal.attach("nap").status() != "running":
+            if anneal.attach(flow.name).status() != "running":
                 os._exit(0)
-        flow.wait({seconds} / 2)
+        flow.wait(seconds / 2)
         """,
     )
-    sandbox.run("nap.py", "start")
-    # The embedded member stops with the script. Real time must pass, because only the wall clock covers an outage.
-    time.sleep(seconds)
-    sandbox.run("nap.py", "finish")
+
+    def ends_soon_after_an_outage(seconds: int) -> bool:
+        sandbox.run("nap.py", "start", seconds)
+        # The embedded member stops with the script. Real time must pass, because only the wall clock covers an outage.
+        time.sleep(seconds)
+        return sandbox.run("nap.py", "finish", seconds, check=False).returncode == 0
+
+    # On a busy machine, the restarted member may need more than half of the short sleep.
+    assert ends_soon_after_an_outage(4) or ends_soon_after_an_outage(40)

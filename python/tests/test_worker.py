@@ -195,26 +195,17 @@ def test_str_parameter_reports_the_type_that_it_received(value: object, found: s
 
 
 @pytest.mark.usefixtures("anneal_member")
-@pytest.mark.parametrize("keyword", ["timeout", "patience"])
-def test_worker_timeout_accepts_both_names(keyword: str) -> None:
+def test_close_returns_at_its_timeout_while_a_step_runs() -> None:
     started, release = threading.Event(), threading.Event()
     source = "@anneal.step\ndef cell(): started.set(); return release.wait(seconds)"
     step = run_cell(source, started=started, release=release, seconds=TIMEOUT_SECONDS)
-    with anneal.worker([step]).ready(**{keyword: TIMEOUT_SECONDS}) as worker:
+    with anneal.worker([step]).ready(TIMEOUT_SECONDS) as worker:
         with anneal.flow("slow", work=False) as flow:
             result = step()
         assert started.wait(TIMEOUT_SECONDS)
-        worker.close(**{keyword: 0})
+        worker.close(timeout=0)
         release.set()
         assert flow.wait(TIMEOUT_SECONDS)[result], "`close` waited for the step"
-
-
-@pytest.mark.usefixtures("anneal_member")
-def test_worker_timeout_with_its_alias_is_rejected() -> None:
-    with anneal.worker([run_cell("@anneal.step\ndef cell(): pass")]) as worker:
-        for method in (worker.ready, worker.close):
-            with pytest.raises(TypeError, match="got both 'timeout' and its alias"):
-                method(1, timeout=2)
 
 
 def test_truncated_failure_message_ends_with_an_ellipsis() -> None:

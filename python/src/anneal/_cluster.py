@@ -182,26 +182,6 @@ class Cluster:
         """Switch to the next endpoint for subsequent requests."""
         self._current = (self._current + 1) % len(self.endpoints)
 
-    def ask(self, method: str, request: Any, patience: float = _RETRY_TIMEOUT_SECONDS) -> Any:
-        """Alias of `call`."""
-        return self.call(method, request, patience)
-
-    def ask_for_all(self, method: str, request: Any) -> list[Any]:
-        """Alias of `call_server_streaming`."""
-        return self.call_server_streaming(method, request)
-
-    def send_for_all(self, method: str, chunks: Sequence[Any]) -> list[Any]:
-        """Alias of `call_bidirectional`."""
-        return self.call_bidirectional(method, chunks)
-
-    def converse(self, method: str, said: Iterable[Any]) -> Any:
-        """Alias of `stream`."""
-        return self.stream(method, said)
-
-    def go_elsewhere(self) -> None:
-        """Alias of `switch_endpoint`."""
-        self.switch_endpoint()
-
     def _unreachable_prefix(self) -> str:
         return f"cannot reach a member at {', '.join(self.endpoints)}: "
 

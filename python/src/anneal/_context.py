@@ -35,15 +35,6 @@ class Context:
         """The value last passed to `record_partial`, or None."""
 
     @property
-    def half_made(self) -> Any:
-        """Alias of `partial_result`."""
-        return self.partial_result
-
-    @half_made.setter
-    def half_made(self, result: Any) -> None:
-        self.partial_result = result
-
-    @property
     def cancelled(self) -> bool:
         """Whether the step must stop because it is no longer needed, it timed out, or the worker lost its cluster."""
         return self._cancelled.is_set() or self.seconds_left <= 0
@@ -70,10 +61,6 @@ class Context:
         """Record and return a partial result. If the step fails later, `undo` is called with that result."""
         self.partial_result = result
         return result
-
-    def made(self, result: Any) -> Any:
-        """Alias of `record_partial`."""
-        return self.record_partial(result)
 
     def cancel(self) -> None:
         """Ask the step to stop. An async step receives `asyncio.CancelledError`."""

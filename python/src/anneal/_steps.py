@@ -48,10 +48,7 @@ class Step(Generic[Function]):
         if type_name is None and not function.__name__.isidentifier():
             raise TypeError("an anonymous function needs an explicit step name: step(name='shop::Invoice')")
         self.type = type_name or f"{_type_prefix(function)}::{function.__name__}"
-        for option, alias in _OPTION_ALIASES.items():
-            if option in options and alias in options:
-                raise TypeError(f"{self.type}: got both {option!r} and its alias {alias!r}; pass only {option!r}")
-        self.previous_names: tuple[str, ...] = _as_tuple(options.get("previous_names", options.get("former")))
+        self.previous_names: tuple[str, ...] = _as_tuple(options.get("previous_names"))
         self.overlaps: bool = options.get("overlaps", False)
         self.stateful: bool = options.get("stateful", True)
         self.undo: Callable[..., Any] | None = options.get("undo")
@@ -64,7 +61,7 @@ class Step(Generic[Function]):
         self.lost: Lost = options.get("lost", "again")
         self.secret: frozenset[str] = frozenset(_as_tuple(options.get("secret")))
         self.timeout: float | None = options.get("timeout")
-        self.concurrency: int = options.get("concurrency", options.get("at_a_time")) or 0
+        self.concurrency: int = options.get("concurrency") or 0
         functools.update_wrapper(self, function)
         parameters = list(inspect.signature(function).parameters.values())
         if parameters and parameters[0].name in ("self", "cls"):
@@ -79,7 +76,7 @@ class Step(Generic[Function]):
         self._has_type_name = type_name is not None
         self._has_named_calls = False
         self._has_been_called = False
-        self._check_options(options)
+        self._check_options()
         for name in ("undo", "read", "update"):
             self._check_callback(name, options.get(name))
         check_annotation(self.result_hint, f"return annotation of {self.type}")
@@ -95,29 +92,11 @@ class Step(Generic[Function]):
             if "<locals>" in new:
                 raise TypeError(f"step {self.type} is already defined: give this one a unique name with step(name='…::…')")
             if old != new and not self._has_type_name:
-                # Not an error, because released programs may define both steps and call only the last.
+                # Not an error, because a program may define both steps and call only the last.
                 _log.warning("calls of %s will run %s, because both are named %s: use step(name='…::…')", old, new, self.type)
         REGISTRY[self.type] = self
 
-    @property
-    def former(self) -> tuple[str, ...]:
-        """Alias of `previous_names`."""
-        return self.previous_names
-
-    @former.setter
-    def former(self, names: tuple[str, ...]) -> None:
-        self.previous_names = names
-
-    @property
-    def at_a_time(self) -> int:
-        """Alias of `concurrency`."""
-        return self.concurrency
-
-    @at_a_time.setter
-    def at_a_time(self, limit: int) -> None:
-        self.concurrency = limit
-
-    def _check_options(self, options: Mapping[str, Any]) -> None:
+    def _check_options(self) -> None:
         """Reject invalid options when the step is defined, instead of when they are first used."""
         for name in sorted(self.secret - self.parameters.keys()):
             if self._var_keyword is None:
@@ -127,7 +106,7 @@ class Step(Generic[Function]):
                 raise TypeError(f"retry of {self.type}: {error!r} is not an exception class")
         if self.lost not in typing.get_args(Lost):
             raise TypeError(f"lost of {self.type} must be one of {', '.join(typing.get_args(Lost))}, not {self.lost!r}")
-        for option, value in (("timeout", self.timeout), ("at_a_time" if "at_a_time" in options else "concurrency", self.concurrency)):
+        for option, value in (("timeout", self.timeout), ("concurrency", self.concurrency)):
             if value is not None and not (isinstance(value, (int, float)) and value >= 0):
                 raise TypeError(f"{option} of {self.type}: {value!r} is not a non-negative number")
 
@@ -227,10 +206,6 @@ class Step(Generic[Function]):
                 in_place=self.update is not None,
             )
         return declaration
-
-    def told(self) -> Any:
-        """Alias of `declaration`."""
-        return self.declaration()
 
     def _required_class(self, name: str) -> Any:
         """Return the annotated class of a parameter that has no default."""
@@ -336,8 +311,6 @@ def step(
     overlaps: bool = False,
     stateful: bool = True,
     previous_names: str | tuple[str, ...] = (),
-    at_a_time: int | None = None,
-    former: str | tuple[str, ...] = (),
 ) -> StepDecorator: ...
 def step(function: Callable[..., Any] | None = None, /, *, name: str | None = None, undo_existing: bool = False, **options: Any) -> Any:
     """Define a step. Use as `@step` or `@step(option=…)`.
@@ -359,11 +332,11 @@ def step(function: Callable[..., Any] | None = None, /, *, name: str | None = No
             same `ctx.key`, "undo" undoes it first, and "ask" waits for an operator.
         secret: Names of arguments whose values are never displayed.
         timeout: The time limit in seconds.
-        concurrency: The maximum number of concurrent calls across all workers. Alias: `at_a_time`.
+        concurrency: The maximum number of concurrent calls across all workers.
         overlaps: Whether a replacement may be created before the old object is undone.
         stateful: Whether undoing the step could lose data. If False, Anneal may undo or replace the step without the
             operator's consent, for example to repair drift.
-        previous_names: Earlier type names of the step, which existing flows keep using. Alias: `former`.
+        previous_names: Earlier type names of the step, which existing flows keep using.
     """
     options["undo_existing"] = undo_existing
     if function is not None:
@@ -371,10 +344,21 @@ def step(function: Callable[..., Any] | None = None, /, *, name: str | None = No
     return lambda function: Step(function, name, options)
 
 
-# Maps an option to its older name, which remains valid.
-_OPTION_ALIASES = {"concurrency": "at_a_time", "previous_names": "former"}
-_OPTIONS = frozenset(("undo", "undo_existing", "read", "update", "retry", "lost", "secret", "timeout", "overlaps", "stateful")).union(
-    _OPTION_ALIASES, _OPTION_ALIASES.values()
+_OPTIONS = frozenset(
+    {
+        "undo",
+        "undo_existing",
+        "read",
+        "update",
+        "retry",
+        "lost",
+        "secret",
+        "timeout",
+        "concurrency",
+        "overlaps",
+        "stateful",
+        "previous_names",
+    }
 )
 
 

@@ -39,7 +39,8 @@ def main() -> None:
     """Run the member, restart it if it exits, and stop it when its last user has exited."""
     directory, is_temporary, command = Path(sys.argv[1]), sys.argv[2] == "remove", sys.argv[3:]
     supervisor_lock = (directory / "keeper").open("w")
-    # Clients test this lock to detect a running supervisor. Released versions use the same file name.
+    # Clients test this lock to detect a running supervisor. Programs with different releases of this package can share a
+    # member, so the file name must not change.
     fcntl.flock(supervisor_lock, fcntl.LOCK_EX)
     log = directory / "log"
     log.write_bytes(b"")

@@ -32,9 +32,8 @@ if TYPE_CHECKING:
 
     from anneal._cluster import Cluster
 
-OnFailure = Literal["continue", "stop", "undo", "go_on"]
-# "go_on" is the older name of "continue".
-_ON_FAILURE = {"continue": 1, "stop": 2, "undo": 3, "go_on": 1}
+OnFailure = Literal["continue", "stop", "undo"]
+_ON_FAILURE = {"continue": 1, "stop": 2, "undo": 3}
 # A conflict normally means that a worker expanded one of the flow's maps.
 _MAX_CONFLICTS = 200
 _CURRENT_FLOW: contextvars.ContextVar[Flow | None] = contextvars.ContextVar("anneal_flow", default=None)
@@ -279,9 +278,7 @@ class Flow:
             raise self._with_hint(error) from None
 
     def _with_hint(self, error: ClusterError) -> ClusterError:
-        # Members before 0.2.0 send problems without codes.
-        is_old = "" in error.problem_codes and "unknown resource type" in str(error)
-        if not self._runs_steps and ("unknown_resource_type" in error.problem_codes or is_old):
+        if not self._runs_steps and "unknown_resource_type" in error.problem_codes:
             return ClusterError(f"no worker has registered these steps yet: run `python -m anneal worker MODULE` ({error})")
         return error
 
@@ -382,8 +379,8 @@ def flow(
 
     Args:
         name: The name of the flow and of its stack.
-        on_failure: The policy when a step fails. "continue" (alias: "go_on") keeps running other steps, "stop" starts
-            no new steps, and "undo" rolls back the changes of this run.
+        on_failure: The policy when a step fails. "continue" keeps running other steps, "stop" starts no new steps,
+            and "undo" rolls back the changes of this run.
         cluster: The cluster to use. Defaults to `connect()`.
         start: Whether to start the flow at the end of the block. If False, call `flow.start()`.
         work: Whether to run the steps in this process. If False, separate workers must run them.

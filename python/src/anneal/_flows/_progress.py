@@ -22,11 +22,6 @@ def _remark(event: Any) -> str | None:
     """Return the message attached to a success event, which may be empty. Return None for any other event."""
     if event.code == "applied" or (event.code == "instance_deleted" and "remark" not in event.arguments):
         return str(event.arguments.get("remark", ""))
-    # Members before 0.2.0 send no codes, so their text is compared instead.
-    if not event.code and event.text in ("done", "deleted"):
-        return ""
-    if not event.code and event.text.startswith("done; "):
-        return str(event.text.removeprefix("done; "))
     return None
 
 

@@ -7,7 +7,7 @@ import os
 import socket
 import threading
 import time
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from anneal._cluster import Cluster, connect
 from anneal._errors import Fail
@@ -33,7 +33,6 @@ _CLEANUP_SECONDS = 2.0
 _DISCONNECT_SECONDS = 1.0
 # Default time for the cluster to register a new worker.
 _READY_SECONDS = 30.0
-T = TypeVar("T")
 
 
 class Worker:
@@ -54,12 +53,9 @@ class Worker:
         # The last stream receives calls. Earlier streams have outdated declarations, and only finish their running calls.
         self._streams = [WorkerStream(cluster, self._hello(capacity), self._executor.execute)]
 
-    def ready(self, patience: float = _READY_SECONDS, *, timeout: float | None = None) -> Worker:
-        """Wait up to `timeout` seconds until the cluster has registered this worker's steps.
-
-        The positional parameter is an alias of `timeout`.
-        """
-        deadline = time.monotonic() + _resolve_timeout(timeout, patience, _READY_SECONDS)
+    def ready(self, timeout: float = _READY_SECONDS) -> Worker:
+        """Wait up to `timeout` seconds until the cluster has registered this worker's steps."""
+        deadline = time.monotonic() + timeout
         while not (stream := self._streams[-1]).registered.wait(0.05):
             if stream.stopped.is_set() and stream is self._streams[-1]:
                 raise Fail(f"failed to start the worker: {stream.rejection or 'the worker is closed'}")
@@ -73,12 +69,8 @@ class Worker:
         """Whether the worker was closed, or rejected by the cluster."""
         return self._is_closed or self._streams[-1].rejection is not None
 
-    def close(self, patience: float | None = None, *, timeout: float | None = None) -> None:
-        """Finish the running steps and disconnect, waiting at most `timeout` seconds.
-
-        The positional parameter is an alias of `timeout`.
-        """
-        timeout = _resolve_timeout(timeout, patience, None)
+    def close(self, timeout: float | None = None) -> None:
+        """Finish the running steps and disconnect, waiting at most `timeout` seconds."""
         if not self._own_streams():
             return
         with self._lock:
@@ -159,15 +151,6 @@ class Worker:
             hello.labels.add(name=name, value=value)
         hello.types.extend(type_declarations(self._steps))
         return hello
-
-
-def _resolve_timeout(timeout: float | None, alias: T, default: T) -> float | T:
-    """Return the timeout that the caller passed under either name, or raise `TypeError` if both were set."""
-    if timeout is None:
-        return alias
-    if alias != default:
-        raise TypeError("got both 'timeout' and its alias 'patience'; pass only 'timeout'")
-    return timeout
 
 
 def worker(

@@ -131,7 +131,6 @@ class WorkerStream:
     def _handle_message(self, message: Any) -> None:
         kind = message.WhichOneof("message")
         if kind == "welcome":
-            _check_retry_support(self.hello, message.welcome)
             self.registered.set()
         elif kind == "call":
             call, outbox = message.call, self._outbox
@@ -167,10 +166,4 @@ def _progress(call: Any, outbox: Outbox, text: str) -> None:
 def declare(cluster: Cluster, types: list[Any]) -> None:
     """Register resource types with the cluster without offering to run them."""
     hello = work.Hello(name="types", only_declares=True, types=types, namespace=cluster.namespace)
-    for response in cluster.call_bidirectional(_METHOD, [work.FromWorker(hello=hello)]):
-        _check_retry_support(hello, response.welcome)
-
-
-def _check_retry_support(hello: Any, welcome: Any) -> None:
-    if not welcome.honours_retry and any(declared.HasField("retry") for declared in hello.types):
-        raise ClusterError("the cluster does not support retry policies: upgrade all members")
+    cluster.call_bidirectional(_METHOD, [work.FromWorker(hello=hello)])
