@@ -22,9 +22,11 @@ use prost_types::{
 /// File name of a recorded protocol: an encoded `FileDescriptorSet` with its comments stripped.
 const RECORDING_FILE: &str = "messages.binpb";
 
-/// Prefixes of the declarations that were deliberately removed since the latest release. Members
-/// ignored these fields, and their numbers are reserved.
-const REMOVED: [&str; 4] = [
+/// Prefixes of the declarations that were deliberately removed since the latest release. That
+/// release needs none of these fields, and their numbers are reserved.
+const REMOVED: [&str; 5] = [
+    // `leadership_transfer`. Only the public package has field names in its declarations.
+    "anneal.peer.v1.VoteRequest. = 3:",
     "anneal.v1.Configuration.hides_sensitive_output = ",
     "anneal.v1.Configuration.inherited_variables = ",
     "anneal.v1.InheritedVariable.",
