@@ -13,8 +13,8 @@ use crate::row::ID_SUFFIX_SEPARATOR;
 use crate::state::State;
 use crate::state::physical_ids::display_id;
 
-/// Attributes that a service assigns to an object for its whole life. FROZEN: another list would
-/// change the effect of log entries.
+/// Attributes that a service assigns to an object for its whole life. The list is part of the
+/// log's rules: changing it would change the effect of stored entries.
 const PERMANENT_ATTRIBUTES: [&str; 6] = ["arn", "node_id", "self_link", "uid", "urn", "uuid"];
 
 /// A view of the state that also knows the id scope of the report that is being applied.

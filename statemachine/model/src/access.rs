@@ -36,16 +36,6 @@ impl Role {
     pub fn from_name(name: &str) -> Option<Role> {
         Role::ALL.into_iter().find(|role| role.as_str() == name)
     }
-
-    #[doc(hidden)]
-    pub fn word(self) -> &'static str {
-        self.as_str()
-    }
-
-    #[doc(hidden)]
-    pub fn of(name: &str) -> Option<Role> {
-        Self::from_name(name)
-    }
 }
 
 /// A role, granted either in a single namespace or cluster-wide.
@@ -91,21 +81,6 @@ pub struct Token {
     /// The identity that owns the token. Plan reviews treat the token and its owner as the same
     /// person. If `None`, the token counts as a separate identity.
     pub owner: Option<Text>,
-}
-
-impl Token {
-    /// Returns whether the token has an `owner` or the planner role. Both were introduced with plan
-    /// reviews, so members that run an earlier release cannot store such a token.
-    pub(crate) const fn uses_reviews(&self) -> bool {
-        let mut grants: &[Grant] = &self.grants;
-        while let [grant, rest @ ..] = grants {
-            if matches!(grant.role, Role::Planner) {
-                return true;
-            }
-            grants = rest;
-        }
-        self.owner.is_some()
-    }
 }
 
 /// A record of a revoked certificate.

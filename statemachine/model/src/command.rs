@@ -2,7 +2,7 @@
 //! elsewhere.
 //!
 //! A member stops when it encounters an unknown command, so a new command may only be proposed once
-//! the cluster's feature level supports it. See [`CommandKind::since`].
+//! the cluster's feature level supports it. See [`crate::level`].
 
 pub(crate) mod action_set;
 mod change;
@@ -25,8 +25,7 @@ pub use change::{
 };
 pub use check_pause::CheckPause;
 pub use consent::{
-    Approval, Consent, ConsentScope, MAX_APPROVALS_PER_ENTRY, MAX_PLANNED_ACTIONS, PlannedActions,
-    Sender,
+    Approval, Consent, ConsentScope, MAX_APPROVALS_PER_ENTRY, PlannedActions, Sender,
 };
 pub use definition::{
     Definition, DeletionPolicy, DriftPolicy, Placement, Policy, ReplacementPolicy,
@@ -301,6 +300,21 @@ pub struct ScanResult {
 }
 
 impl CommandKind {
+    /// Removes and returns the command's [warnings](Difference::warnings).
+    pub fn take_warnings(&mut self) -> Bytes {
+        let change = match self {
+            Self::ChangeStack(request) => &mut request.change,
+            Self::CommitStaged(commit) => &mut commit.change.change,
+            _ => return Bytes::new(),
+        };
+        match change {
+            Change::Create { difference }
+            | Change::Update { difference, .. }
+            | Change::Rollback { difference, .. } => std::mem::take(&mut difference.warnings),
+            _ => Bytes::new(),
+        }
+    }
+
     /// Returns the request id of a command that a client requested and that can appear in the audit
     /// log. Returns `None` for other commands.
     pub fn request(&self) -> Option<RequestId> {
@@ -441,31 +455,5 @@ impl Default for Settings {
             tells_per_entry: 2_500,
             heat_reports_drift: true,
         }
-    }
-}
-
-impl CommandKind {
-    /// Returns whether the command carries a [`RecordedObject`].
-    pub(crate) const fn records_objects(&self) -> bool {
-        let mut items: &[PlanItem] = match self {
-            Self::StagePart(part) => part.plan.as_slice(),
-            Self::ChangeStack(request) => match &request.change {
-                Change::Create { difference } | Change::Update { difference, .. } => {
-                    match &difference.consent {
-                        Consent::Permits(plan) => plan.items.as_slice(),
-                        _ => &[],
-                    }
-                }
-                _ => &[],
-            },
-            _ => &[],
-        };
-        while let [item, rest @ ..] = items {
-            if item.record.is_some() {
-                return true;
-            }
-            items = rest;
-        }
-        false
     }
 }

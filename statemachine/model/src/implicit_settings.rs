@@ -35,9 +35,4 @@ impl Settings {
             heat_reports_drift: false,
         }
     }
-
-    #[doc(hidden)]
-    pub const fn unsaid() -> Settings {
-        Self::implicit()
-    }
 }

@@ -23,7 +23,9 @@ use crate::rules::cascade::cascade_source;
 use crate::rules::drift::drift_policy;
 use crate::rules::hold::hold_reason;
 use crate::rules::legacy;
-use crate::rules::rollback::{Loss, begin_change, had_deletable_object, move_loss, record_loss};
+use crate::rules::rollback::{
+    Loss, begin_change, had_deletable_object, move_loss, record_loss, spare_existing_objects,
+};
 use crate::state::State;
 
 type Handler = fn(&mut ApplyContext<'_>, GrantUpdate<'_>);
@@ -124,12 +126,19 @@ fn apply(context: &mut ApplyContext<'_>, update: GrantUpdate<'_>) {
     }
 }
 
+/// Keeps a rollback from destroying the objects of a change that was unfinished in the backup. The
+/// change may have succeeded after the backup was taken, so those objects may hold data by now.
 fn spare_unfinished_stacks(context: &mut ApplyContext<'_>) {
+    if context.state.has(Feature::CompleteRollbacks)
+        && !context.state.has(Feature::RollbacksSpareRestoredObjects)
+    {
+        return;
+    }
     let stacks = context.state.stacks.iter();
     let unfinished = stacks.filter(|(_, stack)| !stack.converged);
     let unfinished: Vec<StackId> = unfinished.map(|(id, _)| *id).collect();
     for id in unfinished {
-        legacy::spare_existing_objects(context, id);
+        spare_existing_objects(context, id);
     }
 }
 

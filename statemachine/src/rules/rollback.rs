@@ -84,6 +84,14 @@ pub(super) fn record_loss(context: &mut ApplyContext<'_>, id: InstanceId, loss: 
     }
 }
 
+/// Makes a later rollback without a plan hold the destruction of every existing stateful object.
+pub(super) fn spare_existing_objects(context: &mut ApplyContext<'_>, id: StackId) {
+    let last_instance = InstanceId(context.state.cluster.last_instance);
+    if context.state.stack(id).row.permits.last_earlier_instance < last_instance {
+        context.edit_stack(id).permits.last_earlier_instance = last_instance;
+    }
+}
+
 /// Carries the record of [`record_loss`] over to a resource's new name.
 pub(super) fn move_loss(context: &mut ApplyContext<'_>, from: ResourceId, to: ResourceId) {
     let revision = context.state.resource(from).row.replaced_in;

@@ -8,10 +8,6 @@ use crate::semantics::StackSemantics;
 /// proposer splits a longer list over several `Approve` commands.
 pub const MAX_APPROVALS_PER_ENTRY: usize = 1_000;
 
-/// Maximum number of instances in [`PlannedActions`], which are applied in a single log entry.
-/// [`PlanPermits`] has no such limit.
-pub const MAX_PLANNED_ACTIONS: usize = 5_000;
-
 /// The actions that a stack change permits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Consent {

@@ -4,7 +4,7 @@ use crate::command::Sender;
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, StackId, Text};
 use crate::level::Feature;
-use crate::rules::rollback::Loss;
+use crate::rules::rollback::{self, Loss};
 
 /// The `last_earlier_instance` with which a rollback spares even objects that do not exist yet.
 const EVERY_INSTANCE: InstanceId = InstanceId(u64::MAX);
@@ -36,13 +36,9 @@ pub(in crate::rules) fn record_loss(context: &mut ApplyContext<'_>, id: Instance
     }
 }
 
-/// Makes a later rollback without a plan hold the destruction of every existing stateful object.
-/// Does nothing from feature level 4.
+/// Calls [`rollback::spare_existing_objects`] below feature level 4.
 pub(crate) fn spare_existing_objects(context: &mut ApplyContext<'_>, id: StackId) {
-    let last_instance = InstanceId(context.state.cluster.last_instance);
-    if !context.state.has(Feature::CompleteRollbacks)
-        && context.state.stack(id).row.permits.last_earlier_instance < last_instance
-    {
-        context.edit_stack(id).permits.last_earlier_instance = last_instance;
+    if !context.state.has(Feature::CompleteRollbacks) {
+        rollback::spare_existing_objects(context, id);
     }
 }
