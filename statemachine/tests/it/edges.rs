@@ -34,8 +34,7 @@ struct Cluster {
 impl Cluster {
     /// Returns a cluster at feature `level`, whose only stack has converged to `resources`.
     fn new(level: u32, resources: Vec<SetResource>) -> Cluster {
-        let mut member = Member::new();
-        member.apply(CommandKind::FeatureLevel { level });
+        let mut member = Member::at_level(level);
         member.apply(CommandKind::ClusterSettings {
             request: RequestId([0; 16]),
             settings: Settings {

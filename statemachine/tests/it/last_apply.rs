@@ -4,6 +4,7 @@ use anneal_statemachine::command::{
     Change, ChangeStack, CommandKind, Consent, Difference, ExistingObject, Import, StackOptions,
 };
 use anneal_statemachine::id::{RequestId, Revision, StackId};
+use anneal_statemachine::level::NEWEST;
 use anneal_statemachine::outcome::Outcome;
 
 use crate::member::{Member, test_resource};
@@ -32,8 +33,7 @@ fn protecting(record: &'static str) -> Difference {
 
 impl Stack {
     fn create(level: u32, difference: Difference) -> Self {
-        let mut member = Member::new();
-        member.apply(CommandKind::FeatureLevel { level });
+        let member = Member::at_level(level);
         let mut stack = Self {
             member,
             requests: 0,
@@ -82,7 +82,7 @@ impl Stack {
 
 #[test]
 fn apply_without_changes_replaces_the_record_and_creates_no_revision() {
-    let mut stack = Stack::create(5, recorded("a"));
+    let mut stack = Stack::create(NEWEST, recorded("a"));
     assert_eq!(stack.state(), "1 a");
     stack.update(1, recorded("b"));
     assert_eq!(stack.state(), "1 b");
@@ -95,7 +95,7 @@ fn apply_without_changes_replaces_the_record_and_creates_no_revision() {
 
 #[test]
 fn change_without_a_record_outdates_the_earlier_one() {
-    let mut stack = Stack::create(5, recorded("a"));
+    let mut stack = Stack::create(NEWEST, recorded("a"));
     stack.update(1, recorded(""));
     assert_eq!(stack.state(), "1 a outdated");
     stack.update(1, recorded("b"));
@@ -120,7 +120,7 @@ fn record_is_dropped_below_level_5() {
 
 #[test]
 fn restored_backup_outdates_the_record() {
-    let mut stack = Stack::create(5, recorded("a"));
+    let mut stack = Stack::create(NEWEST, recorded("a"));
     stack.member.apply(CommandKind::Rebootstrap);
     assert_eq!(stack.state(), "1 a outdated");
 }
@@ -131,7 +131,7 @@ fn import_outdates_the_record_unless_it_is_rejected() {
         set: vec![test_resource("disk", None)],
         ..recorded("a")
     };
-    let mut stack = Stack::create(5, difference);
+    let mut stack = Stack::create(NEWEST, difference);
     for (name, expected) in [("unknown", "1 a"), ("disk", "1 a outdated")] {
         let object = ExistingObject {
             physical_id: "d-1".into(),

@@ -7,7 +7,7 @@ use anneal_statemachine::command::{
     ActionResult, AssignItem, AssignWork, Change, ChangeStack, CommandKind, Consent, Difference,
     RegisterEngine, ReportItem, ReportedObject, SetResource,
 };
-use anneal_statemachine::id::{EngineRef, RequestId, StackId};
+use anneal_statemachine::id::{RequestId, StackId};
 use anneal_statemachine::outcome::{Outcome, StackBlocker};
 use anneal_statemachine::view::Work;
 
@@ -20,10 +20,6 @@ const DEPENDENTS: usize = 6_250;
 /// create to an engine. Also returns the report that would complete the create.
 fn hub_in_flight() -> (Member, StackId, CommandKind) {
     let mut member = Member::new();
-    let engine = EngineRef {
-        member: 1,
-        incarnation: 1,
-    };
     member.apply(CommandKind::RegisterEngine(RegisterEngine {
         member: 1,
         host: "a".into(),
@@ -34,6 +30,8 @@ fn hub_in_flight() -> (Member, StackId, CommandKind) {
         previous_incarnation: None,
         retry_policies: Vec::new(),
     }));
+    let engine = member.machine.engine(1);
+    let engine = engine.expect("the engine should be registered").engine;
     let dependents = (0..DEPENDENTS).map(|at| test_resource(&format!("leaf{at}"), Some("hub")));
     let difference = Difference {
         set: std::iter::once(test_resource("hub", None))

@@ -2,7 +2,7 @@
 
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
-    Change, ChangeStack, Command, CommandKind, Consent, Difference, StackOptions, Stamp,
+    Change, ChangeStack, CommandKind, Consent, Difference, StackOptions,
 };
 use anneal_statemachine::id::RequestId;
 use anneal_statemachine::outcome::{Outcome, Rejection};
@@ -22,17 +22,13 @@ fn write(namespace: &str, value: Option<&'static str>, version: Option<u64>) -> 
     }
 }
 
-fn apply(machine: &mut StateMachine, index: u64, writes: Vec<RecordWrite>) -> Outcome {
-    let stamp = Stamp {
-        state_ms: 0,
-        wall_ms: 0,
-    };
+fn apply(member: &mut Member, writes: Vec<RecordWrite>) -> Outcome {
     let kind = CommandKind::WriteRecords {
         request: None,
         writes,
         audit: None,
     };
-    machine.apply(index, Command { stamp, kind }).outcome
+    member.apply(kind).outcome
 }
 
 fn values<'a>(machine: &'a StateMachine, namespace: Option<&str>) -> Vec<&'a [u8]> {
@@ -42,21 +38,24 @@ fn values<'a>(machine: &'a StateMachine, namespace: Option<&str>) -> Vec<&'a [u8
 
 #[test]
 fn records_are_separated_by_kind_and_namespace() {
-    let mut machine = StateMachine::new();
+    let mut member = Member::new();
     let writes = vec![
         write("web", Some("a"), None),
         write("web2", Some("b"), None),
     ];
-    apply(&mut machine, 1, writes);
-    assert_eq!(values(&machine, Some("web")), [b"a"]);
-    assert_eq!(values(&machine, None), [b"a", b"b"]);
-    assert_eq!(machine.record(RecordKind::Webhook, "web", "TOKEN"), None);
+    apply(&mut member, writes);
+    assert_eq!(values(&member.machine, Some("web")), [b"a"]);
+    assert_eq!(values(&member.machine, None), [b"a", b"b"]);
+    assert_eq!(
+        member.machine.record(RecordKind::Webhook, "web", "TOKEN"),
+        None
+    );
 }
 
 #[test]
 fn stale_version_rejects_all_writes_of_the_entry() {
-    let mut machine = StateMachine::new();
-    apply(&mut machine, 1, vec![write("web", Some("a"), Some(0))]);
+    let mut member = Member::new();
+    apply(&mut member, vec![write("web", Some("a"), Some(0))]);
     let writes = |version| {
         vec![
             write("shop", Some("b"), None),
@@ -64,26 +63,21 @@ fn stale_version_rejects_all_writes_of_the_entry() {
         ]
     };
     let rejected = Outcome::Rejected(Rejection::RecordChanged);
-    assert_eq!(apply(&mut machine, 2, writes(0)), rejected);
-    assert_eq!(values(&machine, None), [b"a"]);
-    assert_eq!(apply(&mut machine, 3, writes(1)), Outcome::Accepted);
-    assert_eq!(values(&machine, None), [b"b"]);
+    assert_eq!(apply(&mut member, writes(0)), rejected);
+    assert_eq!(values(&member.machine, None), [b"a"]);
+    assert_eq!(apply(&mut member, writes(2)), Outcome::Accepted);
+    assert_eq!(values(&member.machine, None), [b"b"]);
 }
 
 #[test]
 fn recovery_discards_reviews_and_keeps_other_records() {
-    let mut machine = StateMachine::new();
+    let mut member = Member::new();
     let mut review = write("web", Some("approved"), None);
     review.key.kind = RecordKind::Plan;
-    apply(&mut machine, 1, vec![review, write("web", Some("a"), None)]);
-    let stamp = Stamp {
-        state_ms: 0,
-        wall_ms: 0,
-    };
-    let kind = CommandKind::Rebootstrap;
-    machine.apply(2, Command { stamp, kind });
-    assert_eq!(machine.records(RecordKind::Plan, None).count(), 0);
-    assert_eq!(values(&machine, None), [b"a"]);
+    apply(&mut member, vec![review, write("web", Some("a"), None)]);
+    member.apply(CommandKind::Rebootstrap);
+    assert_eq!(member.machine.records(RecordKind::Plan, None).count(), 0);
+    assert_eq!(values(&member.machine, None), [b"a"]);
 }
 
 #[test]
@@ -144,7 +138,6 @@ fn cluster_counts_as_restored_until_it_is_resumed() {
         paused,
     };
     let mut member = Member::new();
-    member.apply(CommandKind::FeatureLevel { level: 4 });
     for (command, is_restored) in [
         (pause(1, true), false),
         (CommandKind::Rebootstrap, true),

@@ -9,14 +9,6 @@ use anneal_statemachine::outcome::{Outcome, Rejection};
 
 use crate::member::{Member, test_resource};
 
-const LEVEL: u32 = Feature::CreateOrUpdate.since();
-
-fn member_at(level: u32) -> Member {
-    let mut member = Member::new();
-    member.apply(CommandKind::FeatureLevel { level });
-    member
-}
-
 fn create() -> Change {
     let difference = Difference::new(Consent::Submission);
     Change::Create { difference }
@@ -55,7 +47,7 @@ fn already_exists() -> Outcome {
 
 #[test]
 fn update_of_a_missing_stack_can_be_repeated_as_a_create() {
-    let mut member = member_at(LEVEL);
+    let mut member = Member::new();
     assert_eq!(send(&mut member, 1, update()), not_found());
     let created = send(&mut member, 1, create());
     assert!(matches!(created, Outcome::Stack(_)), "{created:?}");
@@ -64,7 +56,7 @@ fn update_of_a_missing_stack_can_be_repeated_as_a_create() {
 
 #[test]
 fn create_of_an_existing_stack_can_be_repeated_as_an_update() {
-    let mut member = member_at(LEVEL);
+    let mut member = Member::new();
     send(&mut member, 1, create());
     assert_eq!(send(&mut member, 2, create()), already_exists());
     let updated = send(&mut member, 2, update());
@@ -73,7 +65,7 @@ fn create_of_an_existing_stack_can_be_repeated_as_an_update() {
 
 #[test]
 fn staged_update_of_a_missing_stack_can_be_repeated_as_a_create() {
-    let mut member = member_at(LEVEL);
+    let mut member = Member::new();
     let mut send_staged = |stage, change| {
         let stage = RequestId([stage; 16]);
         member.apply(CommandKind::StagePart(StagePart {
@@ -102,7 +94,7 @@ fn late_copy_of_a_rejected_deletion_spares_a_newer_stack() {
         base: None,
         is_planned: false,
     };
-    let mut member = member_at(LEVEL);
+    let mut member = Member::new();
     assert_eq!(send(&mut member, 1, delete()), not_found());
     send(&mut member, 2, create());
     assert_eq!(send(&mut member, 1, delete()), not_found());
@@ -111,7 +103,7 @@ fn late_copy_of_a_rejected_deletion_spares_a_newer_stack() {
 
 #[test]
 fn earlier_level_stores_both_rejections() {
-    let mut member = member_at(LEVEL - 1);
+    let mut member = Member::at_level(Feature::CreateOrUpdate.since() - 1);
     send(&mut member, 1, update());
     assert_eq!(send(&mut member, 1, create()), not_found());
     send(&mut member, 2, create());

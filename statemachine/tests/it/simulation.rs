@@ -8,6 +8,7 @@
 //! `ANNEAL_SIM_SHRINK=0` skips the shrinking.
 
 use anneal_simulation::{config::Config, dispatcher::SimDispatcher, harness};
+use anneal_statemachine::level::NEWEST;
 
 /// Number of seeds under `make test-long`, chosen to finish in well under two minutes on one core.
 const SEEDS: u64 = 2_000;
@@ -188,10 +189,9 @@ fn random_leader(_: &Config) -> Option<Box<dyn SimDispatcher>> {
 #[test]
 fn regression_seeds_preserve_invariants() {
     for (seed, description) in REGRESSION_SEEDS {
-        for config in [
-            Config::from_seed(*seed).before_permits(),
-            Config::from_seed(*seed).at_first_level(),
-        ] {
+        // These seeds failed before permits existed, and have other histories with them.
+        for level in [0, 2, NEWEST] {
+            let config = Config::from_seed(*seed).at_level(level);
             if let Err(trace) = harness::check_seed(*seed, &config, random_leader) {
                 panic!("{description}: {trace}");
             }
@@ -205,7 +205,7 @@ fn short_mixed_run_preserves_invariants() {
     let make_config = |seed| {
         let config = Config::from_seed(seed);
         match seed % 5 {
-            0 => config.up_to_newest_level().with_consent(seed),
+            0 => config.with_consent(seed),
             1 => config.with_dictated_actions(seed),
             2 => config.with_replace_only_providers(seed),
             _ => config,
@@ -272,7 +272,7 @@ fn deferred_instances_preserve_invariants() {
 
 /// Returns the settings of a run in which each log entry applies only one queued change.
 fn with_long_queues(seed: u64) -> Config {
-    let config = Config::from_seed(seed).up_to_newest_level();
+    let config = Config::from_seed(seed);
     let config = match seed % 4 {
         0 => config.with_consent(seed),
         1 => config.with_calls_that_outlive_engines(seed),
@@ -289,10 +289,7 @@ fn with_long_queues(seed: u64) -> Config {
 /// Runs each seed at feature level 3, where it once failed, and at the newest level.
 fn assert_seeds_pass(seeds: &[u64], make_config: fn(u64) -> Config) {
     for &seed in seeds {
-        for config in [
-            make_config(seed).before_whole_templates(),
-            make_config(seed),
-        ] {
+        for config in [make_config(seed).at_level(3), make_config(seed)] {
             if let Err(trace) = harness::check_seed(seed, &config, random_leader) {
                 panic!("{trace}");
             }
@@ -369,9 +366,19 @@ fn stack_operations_preserve_invariants() {
     harness::check_seeds(SEEDS / 4, make_config, random_leader, &required);
 }
 
+/// Returns the settings of a run at feature level 2, where consent took the place of permits. Every
+/// fifth run begins at level 1, which has neither.
+fn with_consent_of_level_2(seed: u64) -> Config {
+    let config = Config::from_seed(seed).with_consent(seed).at_level(2);
+    match seed % 5 {
+        1 => config.upgraded_from(1, seed),
+        _ => config,
+    }
+}
+
+/// Tests the rules that replay a log of feature level 2.
 #[test]
 fn nothing_is_destroyed_without_consent() {
-    let make_config = |seed| Config::from_seed(seed).before_permits().with_consent(seed);
     let required = [
         "a drift check falsely finds no object",
         "a provider falsely finds no object",
@@ -387,24 +394,30 @@ fn nothing_is_destroyed_without_consent() {
         "an approval destroys a stateful object",
         "an opt-in destroys a stateful object",
     ];
-    harness::check_seeds(SEEDS / 8, make_config, random_leader, &required);
+    harness::check_seeds(SEEDS / 8, with_consent_of_level_2, random_leader, &required);
 }
 
 #[test]
 fn nothing_changes_without_a_permit() {
-    let make_config = |seed| {
-        Config::from_seed(seed)
-            .up_to_newest_level()
-            .with_consent(seed)
-    };
+    let make_config = |seed| Config::from_seed(seed).with_consent(seed);
     let required = [
+        "a create is permitted",
+        "a held cascade is approved",
+        "a held create is approved",
         "a held deletion is approved",
         "a held replacement is approved",
+        "a held update is approved",
         "a permit destroys a stateful object",
+        "a plan is staged",
         "a rollback destroys a new object",
         "a successor replaces a missing object",
         "a whole template replaces a hold",
+        "an error ends its action",
+        "an opt-in destroys a stateful object",
         "an unproven leftover is deleted as shown",
+        "an update needs a permit",
+        "the leftover of a failed create is deleted",
+        "the recreation of a missing object is approved",
     ];
     harness::check_seeds(SEEDS / 4, make_config, random_leader, &required);
 }
@@ -419,30 +432,27 @@ fn lost_creates_are_replaced_only_as_planned() {
     harness::check_seeds(SEEDS / 2, make_config, random_leader, &required);
 }
 
+/// Starts at each earlier feature level, and raises the level to the newest while work is running.
 #[test]
-fn nothing_changes_without_a_permit_at_level_3() {
+fn upgrades_preserve_invariants() {
     let make_config = |seed| {
-        Config::from_seed(seed)
-            .up_to_newest_level()
-            .before_whole_templates()
-            .with_consent(seed)
+        let config = Config::from_seed(seed);
+        let first = (seed % u64::from(NEWEST)) as u32;
+        let config = match first {
+            // Level 0 has none of the optional features that `with_consent` enables.
+            0 => config,
+            _ if seed % 5 == 0 => config.with_dictated_actions(seed),
+            _ => config.with_consent(seed),
+        };
+        config.upgraded_from(first, seed)
     };
     let required = [
-        "a create is permitted",
-        "a held cascade is approved",
-        "a held create is approved",
         "a held deletion is approved",
         "a held replacement is approved",
-        "a held update is approved",
         "a permit destroys a stateful object",
-        "a plan is staged",
         "a rollback destroys a new object",
+        "a submission destroys a stateful object",
         "a successor replaces a missing object",
-        "an error ends its action",
-        "an opt-in destroys a stateful object",
-        "an update needs a permit",
-        "the leftover of a failed create is deleted",
-        "the recreation of a missing object is approved",
     ];
     harness::check_seeds(SEEDS / 4, make_config, random_leader, &required);
 }
@@ -490,7 +500,7 @@ fn consent_regression_seeds_preserve_invariants() {
         (26_738, "a failed create becomes healthy without a report"),
     ];
     for (seed, description) in seeds {
-        let config = Config::from_seed(seed).before_permits().with_consent(seed);
+        let config = with_consent_of_level_2(seed);
         if let Err(trace) = harness::check_seed(seed, &config, random_leader) {
             panic!("{description}: {trace}");
         }

@@ -9,6 +9,8 @@ use anneal_statemachine::id::RequestId;
 use anneal_statemachine::outcome::{Outcome, Rejection};
 use anneal_statemachine::row::{RowKey, RowValue};
 
+use crate::member::Member;
+
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// The wall-clock time of every request in these tests.
 const NOW_MS: u64 = 1000 * DAY_MS;
@@ -41,7 +43,13 @@ fn with_tokens(tokens: impl Iterator<Item = Token>) -> StateMachine {
         let key = RowKey::Token(token.id.clone());
         (key, RowValue::Token(token.into()))
     };
-    StateMachine::load(tokens.map(row)).expect("token rows should load on their own")
+    load(tokens.map(row))
+}
+
+/// Returns a state machine at the newest feature level whose only other rows are `rows`.
+fn load(rows: impl Iterator<Item = (RowKey, RowValue)>) -> StateMachine {
+    let rows = Member::new().rows.into_iter().chain(rows);
+    StateMachine::load(rows).expect("the rows should load")
 }
 
 /// Applies a command, using `n` as both the request number and the log index.
@@ -121,7 +129,7 @@ fn entry_removes_hundred_oldest_expired_revocations() {
         (key, RowValue::RevokedCertificate(certificate.into()))
     };
     let rows = (0..250).map(|n| row(certificate(n, 1000 - n)));
-    let mut machine = StateMachine::load(rows).expect("revocation rows should load on their own");
+    let mut machine = load(rows);
     let last = certificate(900, NOW_MS);
     let certificate = last.clone();
     apply_request(&mut machine, 1, |request| CommandKind::RevokeCertificate {

@@ -38,13 +38,10 @@ pub struct Config {
     pub items_per_entry: Option<u32>,
     /// Fault injection rates.
     pub faults: Faults,
-    /// The cluster's initial feature level.
+    /// The cluster's initial feature level. Only tests of old logs and of upgrades lower it.
     pub level: u32,
-    /// The newest feature level that the cluster may reach. A quarter of the seeds stay at the
-    /// last level without permits, and a few at the next one, because their rules must keep working.
-    pub last_level: u32,
-    /// The step at which the cluster is upgraded to `last_level`.
-    pub upgrade_at_step: Option<usize>,
+    /// The upgrade that happens during the run, if any.
+    pub upgrade: Option<Upgrade>,
     /// How often the simulation picks a disruptive step, as a weight relative to the other kinds of
     /// step. Disruptive steps inject engine faults, expire leases or modify objects outside Anneal.
     pub disruption: u64,
@@ -77,6 +74,15 @@ pub struct Config {
     pub chains: bool,
     /// Number of steps to run before fault injection stops.
     pub steps: u64,
+}
+
+/// A raise of the cluster's feature level.
+#[derive(Clone, Copy, Debug)]
+pub struct Upgrade {
+    /// The position of the step before which the level is raised.
+    pub step: usize,
+    /// The new level.
+    pub level: u32,
 }
 
 /// Duration of an engine's lease, in milliseconds on the state machine's clock.
@@ -125,9 +131,8 @@ impl Config {
             },
             items_per_entry: None,
             faults,
-            level: 0,
-            last_level: NEWEST,
-            upgrade_at_step: None,
+            level: NEWEST,
+            upgrade: None,
             disruption: rate(&mut rng, 30),
             deep: false,
             imports: false,
@@ -143,31 +148,25 @@ impl Config {
         }
         .maybe_deepen(seed)
         .maybe_lower_resource_limit(seed)
-        .choose_feature_level(seed)
+        .maybe_add_final_errors(seed)
     }
 
-    /// Lets the simulated operators import existing objects. Also starts the cluster at the newest
-    /// feature level (the version of the state machine's rules), which imports require.
+    /// Lets the simulated operators import existing objects.
     pub fn with_imports(mut self) -> Self {
         self.imports = true;
-        (self.level, self.upgrade_at_step) = (self.last_level, None);
         self
     }
 
-    /// Enables resource renames. Starts at the newest feature level, because older levels recreate
-    /// the object of a renamed resource.
+    /// Enables resource renames.
     pub fn with_renames(mut self) -> Self {
         self.renames = true;
-        (self.level, self.upgrade_at_step) = (self.last_level, None);
         self
     }
 
     /// Enables hooks on resources, and makes the actions of the first simulated resource type wait
-    /// for an external signal. Also starts the cluster at the newest feature level, which these
-    /// features require.
+    /// for an external signal.
     pub fn with_signals(mut self) -> Self {
         self.signals = true;
-        (self.level, self.upgrade_at_step) = (self.last_level, None);
         let first = &mut self.kinds[0];
         *first = ProviderCapabilities {
             name: std::mem::take(&mut first.name),
@@ -188,10 +187,8 @@ impl Config {
     }
 
     /// Sets up the run so that replacing a resource often forces the replacement of its dependents.
-    /// Dependency graphs become dense, and most resource types cannot be updated in place. Also
-    /// starts the cluster at the newest feature level, at which replacements cascade.
+    /// Dependency graphs become dense, and most resource types cannot be updated in place.
     pub fn with_replace_only_providers(mut self, seed: u64) -> Self {
-        (self.level, self.upgrade_at_step) = (self.last_level, None);
         let mut rng = SimRng::new(seed ^ 0xa9e3);
         for kind in &mut self.kinds {
             kind.replace_only = rng.percent(70);
@@ -205,12 +202,11 @@ impl Config {
     /// Changes are applied at once and faults are rare, so that stacks get far enough to replace
     /// objects that have dependents.
     pub fn with_deferred_instances(self, seed: u64) -> Self {
-        let config = self.up_to_newest_level();
         let mut config = match seed % 4 {
-            0 => config.with_consent(seed),
-            1 => config.with_calls_that_outlive_engines(seed),
-            2 => config.with_dictated_actions(seed),
-            _ => config,
+            0 => self.with_consent(seed),
+            1 => self.with_calls_that_outlive_engines(seed),
+            2 => self.with_dictated_actions(seed),
+            _ => self,
         };
         if !seed.is_multiple_of(3) {
             (config.faults, config.disruption) = (Faults::default(), 2);
@@ -229,10 +225,7 @@ impl Config {
 
     /// Makes most resource types behave like Terraform plugins, whose calls keep running after the
     /// engine dies. Only the host that started such a call can determine the outcome.
-    ///
-    /// This behaviour needs the newest feature level, so the cluster starts at that level.
     pub fn with_calls_that_outlive_engines(mut self, seed: u64) -> Self {
-        (self.level, self.upgrade_at_step) = (self.last_level, None);
         let mut rng = SimRng::new(seed ^ 0x0417);
         for kind in self.kinds.iter_mut().filter(|kind| !kind.derived) {
             if rng.percent(80) {
@@ -254,7 +247,6 @@ impl Config {
     /// Makes physical ids unique only within a scope. Unrelated objects in different scopes can
     /// then have the same id.
     pub fn with_scoped_ids(mut self) -> Self {
-        (self.level, self.upgrade_at_step) = (self.last_level, None);
         for kind in self.kinds.iter_mut().filter(|kind| !kind.derived) {
             // Enable `can_probe`, so that the provider determines the outcome of an interrupted
             // call. Otherwise an operator would have to identify the object. Operators supply only
@@ -265,11 +257,9 @@ impl Config {
     }
 
     /// Lets the simulated operators abandon stacks, request drift checks and mark objects as
-    /// unhealthy. Also starts the cluster at the newest feature level, which these operations
-    /// require.
+    /// unhealthy.
     pub fn with_operations(mut self) -> Self {
         self.operations = true;
-        (self.level, self.upgrade_at_step) = (self.last_level, None);
         self
     }
 
@@ -280,7 +270,7 @@ impl Config {
     /// object as missing.
     ///
     /// Most runs also get cascading replacements, renames, objects marked as unhealthy, imports or
-    /// hooks. Every fifth run upgrades the cluster's feature level partway through.
+    /// hooks.
     pub fn with_consent(mut self, seed: u64) -> Self {
         let mut rng = SimRng::new(seed ^ 0xc025);
         let features: [fn(Self, u64) -> Self; 6] = [
@@ -303,13 +293,6 @@ impl Config {
         }
         self.faults.false_replace = *rng.pick(&[0, 30, 100]).expect("the list is not empty");
         self.faults.false_not_found = rng.below(2) * 15;
-        // The upgrade must cross a level that changes the rules of consent.
-        let crossed = [Feature::Permits, Feature::WholeTemplates][(seed / 5 % 2) as usize];
-        let first_level = self.last_level.min(crossed.since()) - 1;
-        (self.level, self.upgrade_at_step) = match seed % 5 {
-            1 => (first_level, Some((seed / 5 % self.steps) as usize)),
-            _ => (self.last_level, None),
-        };
         self
     }
 
@@ -324,7 +307,7 @@ impl Config {
 
     /// Like [`Self::with_dictated_actions`], with plugins whose lost creates may be replaced.
     pub fn with_replaced_creates(self, seed: u64) -> Self {
-        let mut config = self.up_to_newest_level().with_dictated_actions(seed);
+        let mut config = self.with_dictated_actions(seed);
         config.faults.indeterminate = 40;
         Self {
             replaces_lost_creates: true,
@@ -332,15 +315,11 @@ impl Config {
         }
     }
 
-    /// Like [`Self::with_dictated_actions`], at the newest feature level, where plans also record
-    /// existing objects.
+    /// Like [`Self::with_dictated_actions`], with plans that also record existing objects.
     pub fn with_recorded_objects(self, seed: u64) -> Self {
-        let config = self.up_to_newest_level().with_dictated_actions(seed);
         Self {
             records: true,
-            level: config.last_level,
-            upgrade_at_step: None,
-            ..config
+            ..self.with_dictated_actions(seed)
         }
     }
 
@@ -372,51 +351,32 @@ impl Config {
         }
     }
 
-    /// Chooses the cluster's feature level (the version of the state machine's rules). Of every
-    /// five seeds, three use `last_level`, one stays at level 0, and one is upgraded from level 0
-    /// during the run.
-    fn choose_feature_level(mut self, seed: u64) -> Self {
+    /// Runs the whole history at an old feature `level`, with the rules that replay an old log.
+    pub fn at_level(mut self, level: u32) -> Self {
+        self.level = level;
+        if level < Feature::Permits.since() {
+            self.faults.final_error = 0;
+        }
+        self
+    }
+
+    /// Starts the cluster at the feature level `first`, and raises it to the configured level at a
+    /// step that depends on `seed`.
+    pub fn upgraded_from(mut self, first: u32, seed: u64) -> Self {
+        self.upgrade = Some(Upgrade {
+            step: (seed / 5 % self.steps) as usize,
+            level: self.level,
+        });
+        self.level = first;
+        self
+    }
+
+    /// For three of eight seeds, lets providers report errors that are not retried.
+    fn maybe_add_final_errors(mut self, seed: u64) -> Self {
         let mut rng = SimRng::new(seed ^ 0x9e41);
-        self.faults.final_error = rng.below(2) * 30;
-        if rng.percent(25) {
-            self = self.before_permits();
-        } else if rng.percent(20) {
-            self = self.before_whole_templates();
+        if rng.below(2) == 1 && !rng.percent(25) {
+            self.faults.final_error = 30;
         }
-        match seed % 5 {
-            0 => {}
-            1 => self.upgrade_at_step = Some((seed / 5 % self.steps) as usize),
-            _ => self.level = self.last_level,
-        }
-        self
-    }
-
-    /// Keeps the cluster below the feature level that introduces permits. Call this before any
-    /// `with_*` method.
-    pub fn before_permits(mut self) -> Self {
-        self.last_level = Feature::Permits.since() - 1;
-        self.level = self.level.min(self.last_level);
-        self.faults.final_error = 0;
-        self.before_whole_templates()
-    }
-
-    /// Keeps the cluster below the feature level at which a whole template replaces holds.
-    pub fn before_whole_templates(mut self) -> Self {
-        self.last_level = self.last_level.min(Feature::WholeTemplates.since() - 1);
-        self.level = self.level.min(self.last_level);
-        self
-    }
-
-    /// Lets the cluster reach the newest feature level. Call this before any `with_*` method.
-    pub fn up_to_newest_level(mut self) -> Self {
-        self.last_level = NEWEST;
-        self
-    }
-
-    /// Keeps the simulated cluster at feature level 0, the state machine rules of Anneal's first
-    /// release, for the whole run.
-    pub fn at_first_level(mut self) -> Self {
-        (self.level, self.upgrade_at_step) = (0, None);
         self
     }
 

@@ -9,7 +9,7 @@ use std::sync::Once;
 use anneal_statemachine::command::CommandKind;
 use anneal_test_support::repetitions;
 
-use super::config::Config;
+use super::config::{Config, Upgrade};
 use super::coverage::Coverage;
 use super::invariants::Violation;
 use super::sim::Sim;
@@ -63,10 +63,10 @@ fn run(
     let result = catch_quietly(|| {
         sim.bootstrap()?;
         for (at, step) in steps.iter().enumerate() {
-            if config.upgrade_at_step == Some(at) {
-                sim.propose(CommandKind::FeatureLevel {
-                    level: config.last_level,
-                })?;
+            if let Some(Upgrade { step, level }) = config.upgrade
+                && step == at
+            {
+                sim.propose(CommandKind::FeatureLevel { level })?;
             }
             sim.step(*step)?;
         }

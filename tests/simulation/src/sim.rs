@@ -13,6 +13,7 @@ pub mod final_phase;
 pub mod imports;
 pub mod late_calls;
 pub mod leader;
+pub(crate) mod old_levels;
 pub mod operations;
 pub mod permits;
 pub mod plans;
@@ -191,7 +192,8 @@ impl Sim {
     pub fn propose(&mut self, kind: CommandKind) -> Result<Outcome, Violation> {
         self.record_follower_coverage(&kind);
         self.index += 1;
-        let command = self.command(self.downgrade(kind));
+        let level = self.machine.state().feature_level();
+        let command = self.command(old_levels::downgrade(kind, level, self.config.consent));
         self.log.push((self.index, command.clone()));
         let index = self.index;
         self.trace(|| format!("{index}: {}", super::trace::format_entry(&command.kind)));

@@ -5,23 +5,31 @@ use anneal_statemachine::command::{
     Blob, Command, CommandKind, Definition, Policy, Reference, SetResource, Stamp, TypeTraits,
 };
 use anneal_statemachine::digest::{blob_digest, definition_digest};
+use anneal_statemachine::level::NEWEST;
 use anneal_statemachine::outcome::Applied;
 use anneal_statemachine::row::{RowKey, RowValue};
 use std::collections::BTreeMap;
 
 pub(crate) struct Member {
     pub(crate) machine: StateMachine,
-    rows: BTreeMap<RowKey, RowValue>,
+    pub(crate) rows: BTreeMap<RowKey, RowValue>,
     index: u64,
 }
 
 impl Member {
+    /// Returns a member of a new cluster, which has the newest feature level.
     pub(crate) fn new() -> Member {
-        Member {
+        Member::at_level(NEWEST)
+    }
+
+    pub(crate) fn at_level(level: u32) -> Member {
+        let mut member = Member {
             machine: StateMachine::new(),
             rows: BTreeMap::new(),
             index: 0,
-        }
+        };
+        member.apply(CommandKind::FeatureLevel { level });
+        member
     }
 
     pub(crate) fn apply(&mut self, kind: CommandKind) -> Applied {

@@ -81,13 +81,13 @@ pub(crate) fn set_home(consent: &mut Consent, host: &str) {
 
 /// Parses a scenario argument that specifies which destructive actions a change may perform.
 ///
-/// `plan=INSTANCES` allows destroying the listed instances, and `replace=INSTANCES` forces their
-/// replacement. `scaling` allows only removals. `withheld` approves no destructive action.
+/// A change without such an argument is a user's whole template. `heat`, `open_flow` and `flow_map`
+/// name other senders. `patch` permits only what the change itself causes, `scaling` only removals,
+/// and `withheld` no destructive action. `permits=ITEMS` is a template's plan, and `tf=ITEMS` is a
+/// Terraform plan. `unnamed` is a user's rollback that names no revision.
 ///
-/// From feature level 3, `permits=ITEMS` is a template's plan, and `tf=ITEMS` is a Terraform plan.
-///
-/// From level 4, a change without any of these words is a patch. `template`, `heat`, `open_flow` and
-/// `flow_map` name the sender of a whole template.
+/// The plans of feature level 2 are `plan=INSTANCES`, which allows destroying the listed instances,
+/// and `replace=INSTANCES`, which forces their replacement.
 pub(crate) fn parse(word: &str) -> Option<Consent> {
     let plan = |destroy, replace| Consent::Plan {
         approval: Approval {
@@ -105,7 +105,8 @@ pub(crate) fn parse(word: &str) -> Option<Consent> {
             template_order: Vec::new(),
             is_from_heat: false,
         }))),
-        ("template", _) => Some(Consent::TEMPLATE),
+        ("patch", _) => Some(Consent::Submission),
+        ("unnamed", _) => Some(Consent::Rollback),
         ("heat", _) => Some(Consent::Template(Sender::Heat)),
         ("open_flow", _) => Some(Consent::Template(Sender::OpenFlow)),
         ("flow_map", _) => Some(Consent::Template(Sender::FlowMap)),
@@ -121,7 +122,7 @@ pub(crate) fn staged_update(
     base: Revision,
     words: &[&str],
 ) -> [CommandKind; 2] {
-    let mut difference = difference(words);
+    let mut difference = difference(runner.unplanned_consent(), words);
     let stage = runner.request();
     let part = StagePart {
         stage,

@@ -4,6 +4,10 @@
 //! Each unindented line is a command for the state machine, and the indented lines below it are the
 //! expected output. To regenerate the output, run `BLESS=1 make test CRATE=statemachine
 //! ONLY=stories::`.
+//!
+//! A story runs at the newest feature level. To test an upgrade, or a rule that only the replay of
+//! an old log needs, begin the story with `level N`, and give the reason in a comment. The command
+//! `upgrade` raises the level to the newest.
 
 mod access;
 mod checks;
@@ -31,14 +35,22 @@ fn scenario_files() -> Vec<PathBuf> {
     scenarios
 }
 
+fn is_command(line: &str) -> bool {
+    !line.is_empty() && !line.starts_with('#')
+}
+
 /// Runs a script and returns its commands interleaved with the actual output.
 fn run_scenario(script: &str) -> String {
     let mut runner = ScenarioRunner::new();
+    let first_command = script.lines().find(|line| is_command(line));
+    if !first_command.is_some_and(|line| line.starts_with("level ")) {
+        runner.run_line("upgrade");
+    }
     let mut actual = String::new();
     for line in script.lines().filter(|line| !line.starts_with("    ")) {
         actual.push_str(line);
         actual.push('\n');
-        if line.is_empty() || line.starts_with('#') {
+        if !is_command(line) {
             continue;
         }
         for output in runner.run_line(line) {

@@ -7,7 +7,7 @@ use super::script::{TYPES, difference, milliseconds};
 use super::{access, consent, scope};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
-    ActionResult, AssignItem, AssignWork, Change, ChangeStack, Command, CommandKind,
+    ActionResult, AssignItem, AssignWork, Change, ChangeStack, Command, CommandKind, Consent,
     DriftObservation, ErrorClass, ExistingObject, Failure, Hook, HostCommand, Import, Input,
     ObserveItem, PartialObject, ProbeResult, RegisterEngine, ReportItem, ReportedObject, Settings,
     SignalWait, StackAction, Stamp, Value,
@@ -15,6 +15,7 @@ use anneal_statemachine::command::{
 use anneal_statemachine::digest::value_digest;
 use anneal_statemachine::event::Event;
 use anneal_statemachine::id::{EngineRef, InstanceId, RequestId, ResourceId, Revision, StackId};
+use anneal_statemachine::level::{Feature, NEWEST};
 use anneal_statemachine::outcome::{Outcome, StackBlocker, WaitReason};
 use anneal_statemachine::row::{
     Action, ID_SUFFIX_SEPARATOR, ObservedState, RowKey, RowValue, StackActionResult,
@@ -99,17 +100,19 @@ impl ScenarioRunner {
             }
             "create" => {
                 let output = self.change(Change::Create {
-                    difference: difference(&words[1..]),
+                    difference: difference(self.unplanned_consent(), &words[1..]),
                 });
                 self.stack = self.machine.stack_named(&self.namespace, "demo");
                 output
             }
-            "update" | "expand" => {
+            "update" => self.change(Change::Update {
+                base: self.revision(),
+                difference: difference(self.unplanned_consent(), &words[1..]),
+            }),
+            "expand" => {
                 let base = self.revision();
-                let mut difference = difference(&words[1..]);
-                if words[0] == "expand" {
-                    difference.action = Some(StackAction::Expand);
-                }
+                let mut difference = difference(Consent::Submission, &words[1..]);
+                difference.action = Some(StackAction::Expand);
                 self.change(Change::Update { base, difference })
             }
             "stage" => {
@@ -141,14 +144,14 @@ impl ScenarioRunner {
                 self.change(Change::Rollback {
                     base: failed,
                     to,
-                    difference: difference(&words[1..]),
+                    difference: difference(Consent::Rollback, &words[1..]),
                     failed: Some(failed),
                 })
             }
             "rollback_to" => self.change(Change::Rollback {
                 base: self.revision(),
                 to: Revision(words[1].parse().expect("the revision should be a number")),
-                difference: difference(&words[2..]),
+                difference: difference(self.unplanned_consent(), &words[2..]),
                 failed: None,
             }),
             "namespace" => {
@@ -200,6 +203,7 @@ impl ScenarioRunner {
                     .expect("the feature level should be a number");
                 self.apply(CommandKind::FeatureLevel { level })
             }
+            "upgrade" => self.apply(CommandKind::FeatureLevel { level: NEWEST }),
             "pause_cluster" => self.pause_cluster(true),
             "resume_cluster" => self.pause_cluster(false),
             "rebootstrap" => self.apply(CommandKind::Rebootstrap),
@@ -294,6 +298,15 @@ impl ScenarioRunner {
         id[..6].copy_from_slice(&self.now_ms.to_be_bytes()[2..]);
         id[15] = self.requests;
         RequestId(id)
+    }
+
+    /// Returns the consent with which a member submits a whole template that has no plan.
+    pub(crate) fn unplanned_consent(&self) -> Consent {
+        if self.machine.feature_level() < Feature::WholeTemplates.since() {
+            Consent::Submission
+        } else {
+            Consent::TEMPLATE
+        }
     }
 
     fn change(&mut self, change: Change) -> Vec<String> {

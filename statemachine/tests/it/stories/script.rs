@@ -198,8 +198,8 @@ fn resource(text: &str) -> SetResource {
 /// revision of suspending a stack, and `suspended` marks the last. `opt_in` allows destructive
 /// repairs, and `replace_lost` the replacement of lost creates. See [`consent::parse`] for the
 /// kinds of consent, and [`recorded`] for `record=` and `first=`.
-pub(crate) fn difference(words: &[&str]) -> Difference {
-    let mut difference = Difference::new(Consent::Submission);
+pub(crate) fn difference(default_consent: Consent, words: &[&str]) -> Difference {
+    let mut difference = Difference::new(default_consent);
     for word in words {
         if let Some(name) = word.strip_prefix('-') {
             difference.remove.push(name.into());

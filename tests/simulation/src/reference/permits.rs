@@ -8,6 +8,7 @@ use anneal_statemachine::level::Feature;
 use anneal_statemachine::row::{ActionSet, Grant, GrantSource, Hold, ReportedDrift};
 
 use super::*;
+use crate::sim::old_levels;
 
 impl ReferenceModel<'_> {
     pub fn has_permits(&self) -> bool {
@@ -15,7 +16,7 @@ impl ReferenceModel<'_> {
     }
 
     pub fn has_step_groups(&self) -> bool {
-        self.level >= Feature::StepGroups.since()
+        self.level >= old_levels::STEP_GROUPS
     }
 
     pub fn has_whole_templates(&self) -> bool {

@@ -9,13 +9,12 @@ use anneal_statemachine::access::{Grant, Revocation, Role, Token};
 use anneal_statemachine::command::CommandKind;
 use anneal_statemachine::digest::{Digest, blob_digest};
 use anneal_statemachine::id::Text;
-use anneal_statemachine::level::Feature;
 use anneal_statemachine::outcome::{Outcome, Rejection};
 
 use crate::invariants::{Violation, violated};
 use crate::reference::ReferenceModel;
 use crate::rng::SimRng;
-use crate::sim::Sim;
+use crate::sim::{Sim, old_levels};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
@@ -125,7 +124,7 @@ impl Sim {
     pub fn change_access(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
         // Skip this step if the cluster's feature level is too old for access control. A real
         // leader would not propose these commands either.
-        if self.reference().level < Feature::AccessControl.since() {
+        if self.reference().level < old_levels::ACCESS_CONTROL {
             return Ok(());
         }
         for _ in 0..rng.between(1, 8) {

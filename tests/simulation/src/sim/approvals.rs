@@ -4,16 +4,15 @@
 //! This module must not depend on how the state machine decides about consent.
 
 use anneal_statemachine::command::{
-    ActionResult, Approval, Change, CommandKind, Consent, DriftObservation, ObserveItem, Sender,
+    Approval, Change, CommandKind, Consent, DriftObservation, ObserveItem, Sender,
 };
 use anneal_statemachine::id::{InstanceId, StackId};
-use anneal_statemachine::level::Feature;
 use anneal_statemachine::outcome::{HoldReason, Outcome};
 
 use crate::invariants::{Violation, violated};
 use crate::rng::SimRng;
-use crate::sim::Sim;
 use crate::sim::plans::random_actions;
+use crate::sim::{Sim, old_levels};
 use crate::users::stack_named;
 
 impl Sim {
@@ -115,7 +114,7 @@ impl Sim {
             items = Vec::from_iter(rng.pick(&items).cloned());
         }
         let level = self.machine.state().feature_level();
-        let has_edited_files = level >= Feature::EditedFilesHoldRepairs.since();
+        let has_edited_files = level >= old_levels::EDITED_FILES;
         let is_missing = is_outage || rng.percent(40);
         for item in &mut items {
             item.observation = DriftObservation::Changed {
@@ -132,28 +131,6 @@ impl Sim {
             }
         }
         self.propose(CommandKind::Observe { items }).map(drop)
-    }
-
-    /// Strips the consent fields, such as approvals, from the command `kind` if the cluster's
-    /// feature level is too old for them. A real member does the same before proposing a command.
-    pub fn downgrade(&self, mut kind: CommandKind) -> CommandKind {
-        let level = self.machine.state().feature_level();
-        if let CommandKind::Report { items } = &mut kind {
-            // The downgraded report relies on a probe that asks the operator, which no simulated
-            // provider does.
-            for item in items {
-                if let ActionResult::Failed(failure) = &mut item.result {
-                    failure.is_unproven &= level >= Feature::UnprovenLeftovers.since();
-                }
-            }
-        }
-        match self.config.consent && level < Feature::ConsentRequired.since() {
-            true => kind.at_level(level),
-            false if level < Feature::Permits.since() => {
-                kind.at_level(Feature::Permits.since() - 1)
-            }
-            false => kind.at_level(level),
-        }
     }
 }
 
