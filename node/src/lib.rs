@@ -4,9 +4,7 @@
 //! controls their startup and shutdown, without depending on their internals. The other modules
 //! re-export those crates for programs that embed a member.
 //!
-//! The embedding API is stable: [`Config`] and the types of its fields, [`Member`], and the
-//! functions and errors in [`member`]. A member's components, such as the replica and the
-//! dispatcher, are exported for tests and benchmarks and may change in any release.
+//! To embed a member, start a [`Member`] with a [`Config`]. This API may change in any release.
 
 pub mod configuration;
 pub mod member;
