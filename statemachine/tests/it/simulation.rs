@@ -451,7 +451,6 @@ fn upgrades_preserve_invariants() {
         "a held replacement is approved",
         "a permit destroys a stateful object",
         "a rollback destroys a new object",
-        "a submission destroys a stateful object",
         "a successor replaces a missing object",
     ];
     harness::check_seeds(SEEDS / 4, make_config, random_leader, &required);

@@ -392,7 +392,12 @@ impl ScenarioRunner {
                     Action::Probe => "as_aimed",
                     _ => "done",
                 };
-                output.extend(self.report(&view.action.to_string(), &view.name, &[result, id]));
+                let action = view.action.to_string();
+                // Two instances of a resource can have the same action, so the latest assignment
+                // may be another one. This assignment would then never end.
+                self.assignments
+                    .insert((view.name.to_string(), action.clone()), view.clone());
+                output.extend(self.report(&action, &view.name, &[result, id]));
             }
         }
     }
