@@ -75,7 +75,6 @@ END
 
 keyed_reviews() { # an approved review of the key pr-1, and a pending one of pr-2 that has replaced another
   local value
-  for name in author reviewer; do "$anneal" token create $name --role operator --expires never >$name.token 2>/dev/null; done
   declare_root approved 2
   commit 'Change a root'
   as author in_repository ok plan --all --request-review --review-key pr-1 --expires-in 7d
@@ -96,6 +95,7 @@ local_state() {
 
 record_repository() {
   begin_directory repository
+  for name in author reviewer; do "$anneal" token create $name --role operator --namespace default --expires never >$name.token 2>/dev/null; done
   for history in issuer roots standing_read local_state; do echo "$history" >&2; $history; stop; serve; done
   stop
   build_future_clock; LD_PRELOAD=$root/future.so serve

@@ -12,6 +12,7 @@ use crate::plan::directory::guard::check_backend_before_deletion;
 use crate::plan::edited_deletes;
 use crate::plan::protection::ProtectedResources;
 use crate::plan::request::PlanRequest;
+use crate::select::configuration::check_deletion_by_name;
 use crate::session::Session;
 
 /// Deletes `stack` without showing a plan, unless the stack's local files protect a resource.
@@ -26,6 +27,7 @@ pub async fn delete(
         ctx.local_state.refuse_copy()?;
     }
     let client = session.cluster();
+    check_deletion_by_name(ctx, client, stack).await?;
     let protected = ProtectedResources::find(ctx, client, stack).await?;
     protected.check_unplanned(ctx, client, stack).await?;
     check_backend_before_deletion(ctx, client, stack).await?;

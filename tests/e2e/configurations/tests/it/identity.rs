@@ -187,6 +187,11 @@ fn arguments_in_the_environment_precede_the_command_line() {
     ] {
         let variables = [project.variables(), vec![(name.into(), value.into())]].concat();
         let anneal = project.anneal().with_variables(variables);
+        if is_refused {
+            let deleted = anneal.run(&["stack", "delete", "app"]);
+            let explains = deleted.err.contains("deletes all of app");
+            assert!(explains && deleted.code != 0, "{deleted:?}");
+        }
         let destroyed = anneal.run(&["destroy", "app", "--yes"]);
         let explains = destroyed.err.contains("deletes all of app");
         assert!(
