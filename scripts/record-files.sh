@@ -152,7 +152,7 @@ record_files() {
     echo "$history" >&2; $history; stop; serve
   done
   stop
-  LD_PRELOAD=$root/future.so serve
+  build_future_clock; LD_PRELOAD=$root/future.so serve
   echo stored_reviews >&2; stored_reviews; stop; serve
   say "$root/files"; stop
   rm -r tf-billing tf-watcher tf-reviewed dns.yaml "$root/host"; mkdir "$root/host"

@@ -22,7 +22,7 @@ pub(super) fn finish(recording: &mut Recording, objects: &ObjectDirectory) {
     assert_recorded_keys_sign(&anneal);
     assert_roots_are_planned_with_their_recorded_inputs(&in_checkout);
     assert_approved_review_is_applied(&in_checkout, objects);
-    assert_pending_review_is_replaced(&in_checkout, objects);
+    assert_pending_review_keeps_its_key(&in_checkout, objects);
     assert_roots_are_skipped_after_an_apply(&in_checkout, objects);
     assert_eq!(
         objects.deleted_since(&before),
@@ -120,13 +120,19 @@ fn assert_approved_review_is_applied(anneal: &Anneal, objects: &ObjectDirectory)
     assert_eq!(objects.values("approved"), ["data=2"]);
 }
 
-fn assert_pending_review_is_replaced(anneal: &Anneal, objects: &ObjectDirectory) {
+/// Of two reviews with one key, the later request replaces the other. That is the recorded one,
+/// because its clock was ahead.
+fn assert_pending_review_keeps_its_key(anneal: &Anneal, objects: &ObjectDirectory) {
     let id = fs::read_to_string(source("pending.review")).expect("a review id");
-    let show = format!("review show {} -o json", id.trim());
-    assert_eq!(json(anneal, &show)["state"], "pending");
+    let count_replaced = || {
+        let listed = json(anneal, "review list --all -o json");
+        let reviews = listed.as_array().expect("a list of reviews").iter();
+        reviews.filter(|it| it["replaced_by"] == id.trim()).count()
+    };
+    assert_eq!(count_replaced(), 1);
     let request = "plan pending --request-review --review-key pr-2";
     ok(anneal, &format!("{request} --token-file ../author.token"));
-    assert_eq!(json(anneal, &show)["state"], "stale");
+    assert_eq!(count_replaced(), 2);
 
     let approve = "review approve --key pr-2 --yes";
     ok(anneal, &format!("{approve} --token-file ../reviewer.token"));
@@ -149,9 +155,10 @@ pub(super) fn restore_backup(recording: &mut Recording, objects: &ObjectDirector
     let before = objects.names();
     fs::remove_dir_all(recording.home.join("data")).expect("the data directory");
     let offline = Anneal::in_dir(&recording.home).with_variables(recording.variables.clone());
+    let restore = "cluster restore backup --data-dir data --keep-tokens";
     ok(
         &offline,
-        "cluster restore backup --data-dir data --keep-tokens",
+        &format!("{restore} --encryption-key-file root/key"),
     );
     let anneal = recording.start_in_sources();
     ok(&anneal, "cluster resume --yes");
@@ -162,7 +169,7 @@ pub(super) fn restore_backup(recording: &mut Recording, objects: &ObjectDirector
         let (namespace, name) = stack.split_once('/').expect("namespace/name");
         let show = format!("stack show {name} --namespace {namespace} -o json");
         let shown = json(&anneal, &show);
-        for field in ["revision", "outputs", "options"] {
+        for field in ["id", "revision", "outputs"] {
             let path = format!("{stack}.{field}");
             collect_differences(&path, &old["stack"][field], &shown[field], &mut mismatches);
         }
