@@ -532,7 +532,10 @@ fn use_stopped_directory(recording: &mut Recording, objects: &ObjectDirectory) {
         fs::write(recording.home.join("same.yaml"), template).expect("a template");
         let updated = anneal.json(&["up", stack, "-f", "same.yaml", "--no-refresh"]);
         let old = &recording.recorded_output[&format!("default/{stack}")]["stack"]["revision"];
-        assert_eq!(&updated.expect("an update")["revision"], old, "{stack}");
+        // Definitions from below level 2 do not say which resources are stateful, as files are.
+        let added = u64::from(stack == "files" && recording.level < 2);
+        let expected = old.as_u64().expect("a revision") + added;
+        assert_eq!(updated.expect("an update")["revision"], expected, "{stack}");
     }
 
     // The stack `pools` has resource groups that were resized under the earlier release, by a
@@ -545,6 +548,9 @@ fn use_stopped_directory(recording: &mut Recording, objects: &ObjectDirectory) {
     }
 
     // The objects of the `files` stack no longer exist, so drift repair must recreate them.
+    if ok(&anneal, "stack show files").out.contains("protect") {
+        approve_recreation(&anneal, objects);
+    }
     for n in 0..5 {
         let file = objects.path().join(format!("d/f{n}"));
         eventually("the missing file is recreated", TEST_TIMEOUT, || {
@@ -581,6 +587,17 @@ fn use_stopped_directory(recording: &mut Recording, objects: &ObjectDirectory) {
         assert_eq!(settings, "heat-drift: report\n");
     }
     recording.stop();
+}
+
+/// Drift repair does not recreate the directory of a protected stack without an approval.
+fn approve_recreation(anneal: &Anneal, objects: &ObjectDirectory) {
+    eventually("the recreation is held", TEST_TIMEOUT, || {
+        anneal.run(&["stack", "check", "files"]);
+        let shown = anneal.json(&["stack", "show", "files"])?;
+        (shown["held"] == 1).then_some(()).ok_or(shown.to_string())
+    });
+    assert_eq!(objects.names(), [""; 0]);
+    ok(anneal, "stack approve files --yes");
 }
 
 /// Checks the directory of a member that was killed while running the forty commands of the stack
