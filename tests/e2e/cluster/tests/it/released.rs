@@ -532,7 +532,7 @@ fn use_stopped_directory(recording: &mut Recording, objects: &ObjectDirectory) {
         fs::write(recording.home.join("same.yaml"), template).expect("a template");
         let updated = anneal.json(&["up", stack, "-f", "same.yaml", "--no-refresh"]);
         let old = &recording.recorded_output[&format!("default/{stack}")]["stack"]["revision"];
-        // Definitions from below level 2 do not say which resources are stateful, as files are.
+        // The definitions of files from below level 2 compile differently once, at a later level.
         let added = u64::from(stack == "files" && recording.level < 2);
         let expected = old.as_u64().expect("a revision") + added;
         assert_eq!(updated.expect("an update")["revision"], expected, "{stack}");
