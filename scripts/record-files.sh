@@ -2,7 +2,7 @@
 # Part of record-release.sh, which sources this file after record-plans.sh. Records the directory
 # `files`: a cluster that keeps working directories, sources, plans and reviews in its file store and
 # its log. The host directory is lost, and so are the checkouts that the cluster must do without.
-# tests/e2e/cluster/tests/it/released/files.rs continues.
+# tests/e2e/core/tests/it/released/files.rs continues.
 
 # Prints a resource that appends its `input` and the named files to sources/STACK.txt.
 reader_resource() { # STACK INPUT FILES [LINE]

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154,SC2034
 # Part of record-release.sh, which sources this file after record-plans.sh. Records the directory
 # `permits`: a cluster with unused permits, actions that are held for lack of a permit, and the other
-# rows of feature level 3. tests/e2e/cluster/tests/it/released/permits.rs finishes the work.
+# rows of feature level 3. tests/e2e/core/tests/it/released/permits.rs finishes the work.
 
 fan_in() { # STACK COUNT: writes a template in which `sink` depends on COUNT stateful resources
   {

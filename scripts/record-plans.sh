@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154,SC2034
 # Part of record-release.sh, which sources this file. Records the directory `planned`: a cluster
 # whose stacks were changed through plans and reviews, and whose member was killed while some plans
-# were unfinished. tests/e2e/cluster/tests/it/released/planned.rs finishes those plans.
+# were unfinished. tests/e2e/core/tests/it/released/planned.rs finishes those plans.
 #
 # Every object is a JSON file in $world, named STACK-NAME.UNIQUE, so a duplicate is a second file.
 # Version 2 of a stack keeps `kept`, updates `updated`, replaces `first` (create first) and `last`

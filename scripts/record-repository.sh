@@ -2,7 +2,7 @@
 # Part of record-release.sh, which sources this file after record-plans.sh. Records the directory
 # `repository`: a cluster with an issuer, the records of `apply --all`, reviews of a key, and the other
 # rows of feature level 5. The member is killed during an apply. The directory also has a backup of
-# that cluster, and a local state. tests/e2e/cluster/tests/it/released/repository.rs continues.
+# that cluster, and a local state. tests/e2e/core/tests/it/released/repository.rs continues.
 
 issuer() { # an active key, a key that is only published, and a stack that saves the token of its apply
   local -x ANNEAL_NAMESPACE=issued

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154,SC2034
 # Part of record-release.sh, which sources this file after record-plans.sh. Records the directory
 # `states`: Terraform configurations with working directories, imported states and published states.
-# The member is killed while it holds a backend's lock. tests/e2e/cluster/tests/it/released/states.rs continues.
+# The member is killed while it holds a backend's lock. tests/e2e/core/tests/it/released/states.rs continues.
 
 # Stacks store this address, so the tests use it too. Other tests only allocate ports from 12000.
 backend=127.0.0.1:11740

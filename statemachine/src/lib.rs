@@ -107,6 +107,12 @@ impl StateMachine {
         })
     }
 
+    /// Returns the part of the state that is equal on all members at the same log index, for
+    /// comparisons in tests. The rest depends on when a member last loaded its rows.
+    pub fn replicated(&self) -> impl std::fmt::Debug {
+        &self.state
+    }
+
     /// Applies the log entry at `index`. Indexes must increase from call to call.
     pub fn apply(&mut self, index: u64, command: Command) -> Applied {
         let reported = deletions::reported(&self.state, &command.kind);

@@ -197,7 +197,7 @@ proptest! {
         check_message_round_trip::<log::StoredMembership, _>(&bytes, raft::read_stored_membership, raft::stored_membership)?;
         check_message_round_trip::<wire::AppendRequest, _>(&bytes, peer::read_append_request, peer::append_request)?;
         check_message_round_trip::<wire::AppendResponse, _>(&bytes, peer::read_append_response, peer::append_response)?;
-        check_message_round_trip::<wire::VoteRequest, _>(&bytes, |sent| peer::read_vote_request(sent, anneal_node::replica::types::Vote::new(1, 1)), peer::vote_request)?;
+        check_message_round_trip::<wire::VoteRequest, _>(&bytes, peer::read_vote_request, peer::vote_request)?;
         check_message_round_trip::<wire::VoteResponse, _>(&bytes, peer::read_vote_response, peer::vote_response)?;
         check_message_round_trip::<wire::TransferLeaderRequest, _>(&bytes, peer::read_transfer_request, peer::transfer_request)?;
         check_message_round_trip::<wire::TransferLeaderResponse, _>(&bytes, peer::read_transfer_response, peer::transfer_response)?;

@@ -12,7 +12,7 @@ use crate::{
 
 /// Text in the panic message when a new cluster's members do not all become voters in time. The
 /// chaos harness looks for this text to distinguish that timeout from other panics.
-pub(crate) const ALL_VOTE: &str = "all members vote";
+pub const ALL_VOTE: &str = "all members vote";
 
 /// A running test cluster. Dropping the cluster kills its members and removes their directories.
 #[derive(Debug)]

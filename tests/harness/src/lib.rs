@@ -27,7 +27,7 @@ pub use anneal_test_support::{
     http_client_builder, poll, provider, repetitions, script, skip, write_executable,
 };
 pub use browser::{Browser, ENTER, TAB};
-pub use cluster::Cluster;
+pub use cluster::{ALL_VOTE, Cluster};
 pub use credentials::{ClusterConnector, Credentials};
 pub use interrupt::interrupted;
 pub use network::Network;

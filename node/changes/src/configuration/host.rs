@@ -93,7 +93,7 @@ pub(crate) fn spread(
 
 /// Returns the stack's home, unless that host is down and any other host would make the same plan.
 pub(crate) fn awaited_home(replica: &Replica, stack: StackId) -> Option<(String, Tie)> {
-    let has_equal_paths = directory_store(replica, None)?.has_equal_paths;
+    let has_equal_paths = directory_store(replica, None).has_equal_paths;
     replica.read(|state| {
         let home = state.home(stack)?;
         let engines = || state.engines().filter(|it| it.row.host == home.host);

@@ -11,7 +11,7 @@ use super::{
     raft::{entry, log_id, read_entry, read_log_id, read_vote, vote},
     required,
 };
-use crate::types::{TypeConfig, Vote};
+use crate::types::TypeConfig;
 
 /// Converts an `AppendEntries` request to protobuf.
 pub fn append_request(request: &AppendEntriesRequest<TypeConfig>) -> proto::AppendRequest {
@@ -201,6 +201,7 @@ pub fn read_transfer_response(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::Vote;
 
     #[test]
     fn vote_request_names_the_leader_that_asked_for_a_transfer() {

@@ -26,7 +26,6 @@ use std::{
 };
 
 use anneal_bundle::Listing;
-use anneal_statemachine::level::Feature;
 use tokio::runtime::Handle;
 
 pub use anneal_bundle::{Bundle, FileId, InvalidFileId};

@@ -65,6 +65,13 @@ pub struct Output {
     pub sensitive: bool,
 }
 
+impl Output {
+    /// Parses the value. Very large or precise numbers lose digits.
+    pub fn rounded_value(&self) -> Json {
+        serde_json::from_str(self.value.get()).unwrap_or_default()
+    }
+}
+
 /// A `resource` or `data` block with all of its instances.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Resource {

@@ -37,9 +37,8 @@ use super::{
     stop::Stop,
 };
 use anneal_test_harness::{
-    Build, Cluster, Network, Plugins, SeededRng,
+    ALL_VOTE, Build, Cluster, Network, Plugins, SeededRng,
     cloud::{Behaviour, CloudProcess, now_us},
-    cluster::ALL_VOTE,
     failpoints,
 };
 

@@ -17,6 +17,7 @@ use crate::diagnostics::{errors, format_diagnostic};
 use crate::digest::digest;
 use crate::installed::{InstalledPlugin, split_type_name};
 use crate::plan::property_path;
+use crate::portable::PortableState;
 use crate::provider::{PluginProvider, describe_type};
 use crate::relative_paths;
 use crate::resource::CLIENT_CAPABILITIES;

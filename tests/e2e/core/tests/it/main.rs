@@ -9,4 +9,7 @@ mod commands;
 mod deferral;
 mod failover;
 mod members;
+mod released;
+mod released_api;
 mod secrets;
+mod steps;

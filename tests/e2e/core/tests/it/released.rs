@@ -53,6 +53,7 @@ recordings! {
     v0_1_0 "ece02ab" {
         stopped_directory_still_works: "stopped" => [use_stopped_directory],
         killed_work_finishes: "killed" => [finish_killed_work],
+        directory_opens_as_local_state: "killed" => [read_as_local_state],
         varied_directory_still_works: "varied" => [use_stopped_directory],
         busy_work_finishes: "busy" => [finish_killed_work],
     }
@@ -79,6 +80,7 @@ recordings! {
         permits_apply_after_an_upgrade: "permits" => [upgrade, permits::finish],
         states_continue_after_an_upgrade: "states" => [upgrade, states::finish],
         files_are_used_after_an_upgrade: "files" => [upgrade, files::finish],
+        directory_opens_as_local_state: "killed" => [read_as_local_state],
     }
     v0_5_0 "8f25367f0" {
         stopped_directory_still_works: "stopped" => [use_stopped_directory],
@@ -509,7 +511,8 @@ fn assert_stacks_unchanged(recording: &Recording, anneal: &Anneal) {
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
-/// Raises the feature level to the newest one, and asserts that the stacks are still shown as they were recorded.
+/// Raises the feature level to the newest one, and asserts that the stacks are still shown as they
+/// were recorded.
 fn upgrade(recording: &mut Recording, _: &ObjectDirectory) {
     // Without capacity, no action can start before the level is raised.
     let anneal = recording.start(&["--capacity", "0"]);
@@ -518,6 +521,16 @@ fn upgrade(recording: &mut Recording, _: &ObjectDirectory) {
     assert_eq!(upgraded["feature_level"], NEWEST);
     assert_stacks_unchanged(recording, &anneal);
     recording.stop();
+}
+
+/// Local state is a data directory too. A command that only reads must raise its level as well.
+fn read_as_local_state(recording: &mut Recording, _: &ObjectDirectory) {
+    let home = &recording.home;
+    fs::rename(home.join("data"), home.join(".anneal")).expect("the directory can be moved");
+    let anneal = Anneal::in_dir(home).with_variables(recording.variables.clone());
+    let shown = json(&anneal, "stack show tree -o json");
+    let recorded = &recording.recorded_output["default/tree"]["stack"];
+    assert_eq!(shown["revision"], recorded["revision"]);
 }
 
 /// Checks the directory of a member that was stopped cleanly.
