@@ -309,11 +309,12 @@ mod tests {
     fn resources_with_the_same_cause_share_a_line() {
         let mut failures = FailureReport::default();
         for name in ["a", "b", "c", "d", "e", "f", "g"] {
-            failures.add_resource(resource(
-                name,
-                "failed",
-                "failed after 1 attempt: no such file",
-            ));
+            let mut failed = resource(name, "failed", "failed after 1 attempt: no such file");
+            failed.reason_details = vec![v1::CodedMessage {
+                code: anneal_client::codes::FAILED.into(),
+                ..Default::default()
+            }];
+            failures.add_resource(failed);
         }
         failures.add_resource(resource("other", "failed", "exit code 7\nfull"));
         assert_eq!(
