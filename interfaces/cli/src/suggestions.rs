@@ -13,9 +13,10 @@ use crate::command::Cli;
 /// Tips for users who type a command or flag from another tool. Each entry pairs a list of such
 /// words with the tip to print.
 const TIPS: &[(&[&str], &str)] = &[
+    (&["diff", "preview"], "to preview changes, run: anneal plan"),
     (
-        &["diff", "preview", "--dry-run"],
-        "to preview changes, run: anneal plan",
+        &["--dry-run"],
+        "to preview changes, run: anneal plan, or pass --preview if the command has that flag",
     ),
     (
         &["deploy", "create", "update"],

@@ -21,7 +21,7 @@ pub(super) enum NotReadyReason {
     Behind,
     #[error("this member does not vote yet, or most initial members have not joined")]
     Forming,
-    #[error("the feature level is too low; start a majority of the members with this release")]
+    #[error("the feature level is too low; run `anneal cluster upgrade`")]
     OldLevel,
 }
 

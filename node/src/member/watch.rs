@@ -25,7 +25,7 @@ use anneal_telemetry::{
 use futures_util::future::join_all;
 
 use super::{
-    Context, evidence::raise_on_missing_evidence, held::describe_held,
+    Context, evidence::raise_on_missing_evidence, held::describe_held, level_gate,
     roster_exchange::belongs_to_other_cluster,
 };
 
@@ -83,6 +83,8 @@ fn check_local_health(context: &Context, tls: Option<&Tls>, clocks: &mut Clocks)
         .filter_map(|(directory, effect)| describe_low_disk(directory, effect))
         .collect();
     alarms.set("disk_low", (!low.is_empty()).then(|| low.join("; ")));
+    let problem = level_gate::problem(context.replica.level());
+    alarms.set("level_too_low", problem);
     let has_failed = context.encryption.has_reload_failed();
     alarms.set(
         "key_reload_failed",

@@ -25,6 +25,7 @@ use anneal_node::{
 use anneal_proto::{
     log::v1::Identity,
     peer::v1::{AdmitRequest, admission_client::AdmissionClient},
+    v1::{MembersRequest, cluster_client::ClusterClient},
 };
 use anneal_provider::Registry;
 use anneal_statemachine::{
@@ -207,9 +208,20 @@ async fn old_cluster_serves_nothing_until_a_quorum_raises_its_level() {
     let first = start(with_engine(0)).await;
     let refused = get(&first, "/v1/default/stacks").await;
     assert_eq!(status(&refused), "503", "{refused}");
-    assert!(refused.contains("Start a majority"), "{refused}");
+    assert!(refused.contains("start a majority"), "{refused}");
     assert_eq!(status(&get(&first, "/livez").await), "200");
     assert_eq!(status(&get(&first, "/readyz").await), "503");
+    // The operator needs this view to choose the survivor of a lost quorum.
+    let endpoint = format!("http://{}", first.address());
+    let mut operator = ClusterClient::connect(endpoint).await.unwrap();
+    let local = MembersRequest { local: true };
+    let listed = operator.members(local).await.unwrap().into_inner();
+    assert_eq!(listed.members.len(), 3);
+    eventually_async("the member raises an alarm", async || {
+        let alarms = first.replica().alarms().all();
+        alarms.iter().any(|alarm| alarm.name == "level_too_low")
+    })
+    .await;
     // Without a quorum, the operator can still go back to the old release.
     assert_eq!(cluster.directory_level(0), old);
 

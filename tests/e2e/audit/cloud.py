@@ -1,7 +1,7 @@
 """A fake cloud that records every changing call in the journal, and injects faults.
 
-`Anneal::Http` and the test provider in `tests/fakes/provider` use the same API. Names that start with `unique-` cannot be
-used twice in a place. All other creates succeed, so a repeated create leaves a duplicate.
+`Anneal::Http` and the test provider in `tests/fakes/provider` use the same API. Names that start with `unique-`
+cannot be used twice in a place. All other creates succeed, so a repeated create leaves a duplicate.
 """
 
 import threading

@@ -79,7 +79,8 @@ class Tiers:
         require(is_list(self.binaries) and is_list(self.suites), "`binaries` and `suites` must be lists of crates")
         require(all(map(is_selection, self.selections())), "each tier must map crates to lists of names")
         for crate in self.suites:
-            require(crate not in {*self.check, *self.test}, f"`make test` lists tests of '{crate}', but does not build it")
+            is_listed = crate in self.check or crate in self.test
+            require(not is_listed, f"`make test` lists tests of '{crate}', but does not build it")
 
     def selections(self) -> list[Selection]:
         return [self.check, self.test, self.long, self.long_only]

@@ -7,7 +7,7 @@ use clap::{Arg, Command};
 
 /// The groups of commands that the overview describes one by one.
 const MAIN_GROUPS: [(&str, &[&str]); 2] = [
-    ("Deploy", &["plan", "apply", "destroy", "output", "up"]),
+    ("Deploy", &["plan", "apply", "destroy", "output"]),
     ("Operate", &["stack", "resource", "review", "ui"]),
 ];
 

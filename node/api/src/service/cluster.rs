@@ -109,7 +109,9 @@ impl Cluster for Api {
             in_flight: totals.running,
             feature_level,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            healthy: self.replica.has_active_leader() && behind <= MAX_HEALTHY_LAG,
+            healthy: self.replica.has_active_leader()
+                && self.replica.level().is_live()
+                && behind <= MAX_HEALTHY_LAG,
             releases,
             paused,
             restored: Some(self.replica.read(|state| state.is_restored())),

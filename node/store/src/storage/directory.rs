@@ -20,6 +20,8 @@ use anneal_statemachine::level::NEWEST;
 const NEWEST_FORMAT: u32 = format_of(NEWEST);
 /// Lowest feature level that supports encryption at rest.
 pub const MIN_ENCRYPTION_LEVEL: u32 = 1;
+/// Lowest feature level that supports the file store.
+pub(crate) const MIN_FILE_STORE_LEVEL: u32 = 4;
 /// Only the owner may access the data directory, because the stored resource definitions can
 /// contain secrets.
 const DIRECTORY_MODE: u32 = 0o700;

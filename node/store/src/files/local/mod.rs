@@ -13,7 +13,6 @@ use std::{
 };
 
 use anneal_seal::Seals;
-use anneal_statemachine::level::OLDEST_LIVE;
 use bytes::Bytes;
 use tempfile::NamedTempFile;
 use tokio::sync::watch;
@@ -25,7 +24,7 @@ use super::{
     layout::{Layout, Name},
     lock, not_found,
 };
-use crate::storage::directory::FormatMarker;
+use crate::storage::directory::{FormatMarker, MIN_FILE_STORE_LEVEL};
 
 pub(crate) struct LocalFiles {
     layout: Layout,
@@ -147,7 +146,7 @@ impl LocalFiles {
         if !*is_created {
             // An older release would neither replicate, encrypt nor back up the files. A lagging
             // member can receive files before it has applied the new feature level.
-            self.format_marker.raise(OLDEST_LIVE)?;
+            self.format_marker.raise(MIN_FILE_STORE_LEVEL)?;
             self.layout.create(&self.seals)?;
             *is_created = true;
         }

@@ -103,7 +103,7 @@ fn first_file_raises_the_format_and_only_committed_files_survive_a_restart() {
     assert!(!fixture.root.path().join("1/files").exists());
     commit(&store, &[b"committed"]);
     bundle_of(&store, &[b"only put"]);
-    assert_eq!(format(), "6\n");
+    assert_eq!(format(), "5\n");
     let store = fixture.start(1);
     assert_reads(&store, b"committed");
     assert!(!store.contains(FileId::of(b"only put")));

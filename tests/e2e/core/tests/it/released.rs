@@ -460,7 +460,15 @@ fn collect_differences(path: &str, old: &Value, new: &Value, mismatches: &mut Ve
 fn stack_snapshot(anneal: &Anneal, stack: &str) -> Value {
     let (namespace, name) = stack.split_once('/').expect("namespace/name");
     let query = |verb: &str| {
-        let arguments = ["--namespace", namespace, "stack", verb, name];
+        // On a busy machine, listing a large stack can outlast the default timeout.
+        let arguments = [
+            "--timeout=2m",
+            "--namespace",
+            namespace,
+            "stack",
+            verb,
+            name,
+        ];
         anneal.json(&arguments).expect(verb)
     };
     let template = [
