@@ -1,7 +1,7 @@
 //! The simulated cloud: a separate process that stores objects and records every call in a journal.
 //!
 //! The cloud knows nothing about Anneal. Its objects can reference each other, and a control API
-//! configures idempotency keys, fencing tokens and fault injection. [`crate::checker`] reads the
+//! configures idempotency keys, fencing tokens and fault injection. The chaos checkers read the
 //! cloud's journal instead of trusting Anneal's own state.
 
 mod behaviour;
