@@ -10,7 +10,7 @@ use anneal_statemachine::level::OLDEST_LIVE;
 use anneal_store::network::ClusterLevel;
 use tonic::Status;
 
-use super::{waiting, web};
+use super::{unavailable::unavailable, web};
 
 /// How long a request waits for the level. Covers an election, and the time that a new member needs
 /// to apply the start of the log.
@@ -54,7 +54,7 @@ pub(super) fn holds(level: &ClusterLevel, path: &str) -> bool {
 pub(super) async fn wait(level: &ClusterLevel) -> Result<(), Status> {
     let _ = tokio::time::timeout(MAX_WAIT, level.until_live()).await;
     match problem(level) {
-        Some(problem) => Err(waiting::unavailable(&problem)),
+        Some(problem) => Err(unavailable(&problem)),
         None => Ok(()),
     }
 }

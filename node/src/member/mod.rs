@@ -46,6 +46,7 @@ mod sign_on;
 mod stack_files;
 mod transport;
 mod trimming;
+mod unavailable;
 mod waiting;
 mod watch;
 mod web;

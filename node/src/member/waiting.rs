@@ -6,7 +6,6 @@
 use std::sync::{Arc, OnceLock};
 
 use anneal_api::access::connection_info::ConnectionInfo;
-use anneal_proto::v1::ErrorDetail;
 use anneal_store::network::PeerCertificate;
 use axum::{
     Router,
@@ -15,10 +14,12 @@ use axum::{
     http::{HeaderValue, StatusCode},
     response::{IntoResponse, Response},
 };
-use prost::Message as _;
 use tonic::{Code, Status};
 
-use super::{connections::Connections, misdirected, port::is_grpc, rich_errors, web};
+use super::{
+    connections::Connections, misdirected, port::is_grpc, rich_errors, unavailable::unavailable,
+    web,
+};
 
 const IDENTIFY_PATH: &str = "/anneal.peer.v1.Admission/Identify";
 /// Prefixes of the calls that only a member with data sends.
@@ -116,13 +117,4 @@ fn calling_member(request: &Request) -> Option<String> {
     let is_member = is_trusted && MEMBER_PATHS.iter().any(|prefix| path.starts_with(prefix));
     let address = connection.addresses.remote_addr?;
     is_member.then(|| address.ip().to_string())
-}
-
-/// Returns the status that makes clients and peers try another member.
-pub(super) fn unavailable(message: &str) -> Status {
-    let detail = ErrorDetail {
-        reason: "no_leader".to_owned(),
-        ..Default::default()
-    };
-    Status::with_details(Code::Unavailable, message, detail.encode_to_vec().into())
 }

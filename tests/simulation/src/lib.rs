@@ -18,6 +18,7 @@ pub mod engines;
 pub mod harness;
 pub mod incremental;
 pub mod invariants;
+mod old_levels;
 pub mod permits;
 pub mod reference;
 pub mod rng;

@@ -138,7 +138,7 @@ pub enum ProbeResult {
     LostCreate(LostCreate),
 }
 
-/// What the provider has proved about a lost create.
+/// The provider's proof about a lost create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LostCreate {
     /// The lost call has made this object, and may not have finished it.

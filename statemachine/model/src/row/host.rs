@@ -62,7 +62,7 @@ pub struct CallOrigin {
     pub has_object: bool,
     /// Whether no object had the identity of this create just before the call.
     pub was_absent: bool,
-    /// What the stack's plan permitted for this create when the call started.
+    /// The permission that the stack's plan gave this create when the call started.
     pub consent: LostCreateConsent,
     /// Set once a probe has found no object: the time from which a probe that finds none either lets
     /// the create be replaced, on the state machine's clock.

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::id::{Revision, StackId};
 use crate::row::outcome::Outcome;
 
-/// What a repeated request receives instead of being executed again.
+/// The answer that a repeated request receives instead of being executed again.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RequestRow {
     pub outcome: Outcome,

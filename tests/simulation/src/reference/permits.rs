@@ -8,7 +8,7 @@ use anneal_statemachine::level::Feature;
 use anneal_statemachine::row::{ActionSet, Grant, GrantSource, Hold, ReportedDrift};
 
 use super::*;
-use crate::sim::old_levels;
+use crate::old_levels;
 
 impl ReferenceModel<'_> {
     pub fn has_permits(&self) -> bool {

@@ -12,9 +12,10 @@ use anneal_statemachine::id::Text;
 use anneal_statemachine::outcome::{Outcome, Rejection};
 
 use crate::invariants::{Violation, violated};
+use crate::old_levels;
 use crate::reference::ReferenceModel;
 use crate::rng::SimRng;
-use crate::sim::{Sim, old_levels};
+use crate::sim::Sim;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 

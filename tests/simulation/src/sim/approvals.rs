@@ -10,9 +10,10 @@ use anneal_statemachine::id::{InstanceId, StackId};
 use anneal_statemachine::outcome::{HoldReason, Outcome};
 
 use crate::invariants::{Violation, violated};
+use crate::old_levels;
 use crate::rng::SimRng;
+use crate::sim::Sim;
 use crate::sim::plans::random_actions;
-use crate::sim::{Sim, old_levels};
 use crate::users::stack_named;
 
 impl Sim {

@@ -468,18 +468,35 @@ const RULES: &[Rule] = &[
         ],
     ),
     (
-        "anneal-tests",
+        "anneal-test-harness",
         &[
-            "anneal",
             "anneal-client",
             "anneal-file-lock",
-            "anneal-node",
             "anneal-openstack-fake",
-            "anneal-statemachine",
             "anneal-test-support",
         ],
     ),
-    ("anneal-bench", &["anneal-openstack-fake", "anneal-tests"]),
+    (
+        "anneal-test-chaos",
+        &[
+            "anneal-client",
+            "anneal-openstack-fake",
+            "anneal-test-harness",
+        ],
+    ),
+    (
+        "anneal-test-cluster",
+        &["anneal-client", "anneal-test-harness"],
+    ),
+    ("anneal-test-core", &["anneal-client"]),
+    (
+        "anneal-bench",
+        &[
+            "anneal-openstack-fake",
+            "anneal-test-chaos",
+            "anneal-test-harness",
+        ],
+    ),
     ("anneal-openstack-fake", &["anneal-test-support"]),
     (
         "anneal-simulation",
@@ -492,7 +509,7 @@ const RULES: &[Rule] = &[
             "anneal-openstack",
             "anneal-simulation",
             "anneal-terraform",
-            "anneal-tests",
+            "anneal-test-harness",
             "anneal-tf-provisioner",
         ],
     ),
@@ -502,10 +519,10 @@ const RULES: &[Rule] = &[
     ),
     ("anneal-test-configurations", &["anneal-test-support"]),
     ("anneal-test-architecture", &[]),
-    ("anneal-test-fleet", &["anneal-tests"]),
+    ("anneal-test-fleet", &["anneal-test-harness"]),
     ("anneal-test-support", &[]),
     ("anneal-test-teams", &[]),
-    ("anneal-test-tools", &["anneal-tests"]),
+    ("anneal-test-mutants", &["anneal-test-support"]),
 ];
 
 fn violations(crates: &[Crate], rules: &[Rule]) -> Vec<String> {

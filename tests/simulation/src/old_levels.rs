@@ -16,7 +16,7 @@ pub(crate) const EDITED_FILES: u32 = 5;
 
 /// Resets the fields of `kind` that a cluster at `level` did not store. `tests_consent` is
 /// [`Config::consent`](crate::config::Config::consent).
-pub(super) fn downgrade(mut kind: CommandKind, level: u32, tests_consent: bool) -> CommandKind {
+pub(crate) fn downgrade(mut kind: CommandKind, level: u32, tests_consent: bool) -> CommandKind {
     let lacks_consent = tests_consent && level < Feature::ConsentRequired.since();
     match &mut kind {
         CommandKind::Report { items } => {
