@@ -134,7 +134,7 @@ pub enum Feature {
     UnprovenLeftovers,
     /// Drift repair is held if all objects of a plugin are missing, even if they are fewer than five.
     FewObjectsVanish,
-    /// Enables [`HostCommand`]. Once an engine has described its host
+    /// Enables `HostCommand`. Once an engine has described its host
     /// directory, other hosts take over its plugin calls when the host is lost.
     CallTakeover,
     /// Enables `ClusterRow::restored`.
