@@ -40,6 +40,8 @@ class Process:
         self.test, self.group, self.log = test, group, log
         self.skip_file = log.with_suffix(".skipped")
         self.started = time.monotonic()
+        self.deadline = self.started + TIMEOUT_SECONDS
+        self.timed_out = False
         variables = {"ANNEAL_TEST_SKIP_FILE": str(self.skip_file), "ANNEAL_TEST_REPETITIONS": repetitions}
         # A pipe would stay open for as long as any descendant of the test lives.
         with log.open("ab") as file:
@@ -57,22 +59,26 @@ class Process:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self.child.pid, signal.SIGKILL)
 
-    def poll(self) -> Result | None:
-        seconds = time.monotonic() - self.started
+    def poll(self, foreground_is_busy: bool) -> Result | None:
+        now = time.monotonic()
+        # A background test may get no CPU time until the other tests have finished.
+        if foreground_is_busy and self.group and self.group.background:
+            self.deadline = now + TIMEOUT_SECONDS
         pid, status, usage = os.wait4(self.child.pid, os.WNOHANG)
         if pid == 0:
-            if seconds > TIMEOUT_SECONDS:
+            if now > self.deadline:
+                self.timed_out = True
                 self.kill()
             return None
         self.child.returncode = os.waitstatus_to_exitcode(status)
-        outcome, text = self.outcome(seconds)
+        outcome, text = self.outcome()
         self.log.unlink()
-        return Result(self.test, outcome, text, seconds, usage.ru_utime + usage.ru_stime)
+        return Result(self.test, outcome, text, now - self.started, usage.ru_utime + usage.ru_stime)
 
-    def outcome(self, seconds: float) -> tuple[Outcome, str]:
+    def outcome(self) -> tuple[Outcome, str]:
         text, code = self.log.read_text(errors="replace"), self.child.returncode
         passed = [int(count) for count in re.findall(r"^test result: \w+\. (\d+) passed", text, re.MULTILINE)]
-        if seconds > TIMEOUT_SECONDS:
+        if self.timed_out:
             return "failed", f"{text}\nThe test did not finish within {TIMEOUT_SECONDS} s."
         if not passed:
             return "failed", f"{text}\nThe program exited with status {code} before the test finished."
@@ -145,8 +151,9 @@ def run(tests: list[Test], tiers: Tiers, tier: str, slots: Slots, logs: Path) ->
             if cpu.was_idle():
                 # One more slot at a time, because the waiting tests will need the CPU again.
                 start_tests(min(used_slots() + 1, slots.when_idle))
+            foreground_is_busy = used_slots() > 0
             for process in running.copy():
-                if result := process.poll():
+                if result := process.poll(foreground_is_busy):
                     running.remove(process)
                     start_tests(slots.always)
                     yield result
