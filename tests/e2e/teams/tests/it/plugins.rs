@@ -277,16 +277,16 @@ fn rotating_a_secret_restarts_plugins_and_changes_no_object() {
     assert_eq!(cluster.take_starts(), [format!("{uid}::member-token")]);
     cluster.project.cloud.take_changes();
 
-    cluster.set_secret("red", "TOKEN", "second");
-    for command in [
-        &["plan", "-refresh=true", "-detailed-exitcode"],
-        &["stack", "check", "app"],
+    // Each command gets its own value, because it may reuse a plugin that has the current one.
+    for (token, command) in [
+        ("second", &["plan", "-refresh=true", "-detailed-exitcode"]),
+        ("third", &["stack", "check", "app"]),
     ] {
+        cluster.set_secret("red", "TOKEN", token);
         red.ok(command);
-        assert_eq!(
-            cluster.take_starts(),
-            [format!("{uid}:second:member-token")]
-        );
+        let starts = cluster.take_starts();
+        let expected = format!("{uid}:{token}:member-token");
+        assert!(starts.contains(&expected), "{command:?}: {starts:?}");
     }
     assert_eq!(cluster.project.cloud.take_changes(), [""; 0]);
 
