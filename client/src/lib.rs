@@ -76,7 +76,7 @@ mod watch;
 mod webhooks;
 pub mod worker;
 
-pub use anneal_proto::{codes, snapshot_stack, v1};
+pub use anneal_proto::{codes, conflict, snapshot_stack, v1};
 
 pub use client::{Client, ClientBuilder};
 pub use configuration::{ConfigurationPlan, ConfigurationRequest};

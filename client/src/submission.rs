@@ -120,6 +120,8 @@ pub struct PlanOptions {
     /// providers run. They are sent only over TLS or to a loopback address, and are never stored.
     /// Any other submission refuses them.
     pub credentials: Option<v1::PassedCredentials>,
+    /// The codes of the plan's [conflicts](crate::conflict) that a person has accepted.
+    pub accepted_conflicts: Vec<String>,
 }
 
 // Prost does not derive `Eq` for the credentials, although they hold only text and bytes.
@@ -252,6 +254,7 @@ impl Submission {
             sealed_sources: Vec::new(),
             is_auto_approved: plan.is_auto_approved,
             reports_progress: false,
+            accepted_conflicts: plan.accepted_conflicts.clone(),
         }
     }
 

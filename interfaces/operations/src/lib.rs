@@ -21,6 +21,7 @@ pub mod backend;
 pub mod client_error;
 pub mod cluster;
 pub mod computed;
+pub mod conflicts;
 pub mod context;
 mod credentials;
 pub mod diagnostics;

@@ -233,6 +233,7 @@ fn digest(received: &ReceivedSubmission) -> blake3::Hash {
     header.downstream = None;
     header.returns_inputs = false;
     header.seals_outputs = false;
+    header.accepted_conflicts.clear();
     if let Some(settings) = &mut header.configuration {
         (settings.color, settings.terraform_json) = (false, false);
         settings.extra_documents.clear();

@@ -10,6 +10,7 @@ use super::driver::Driver;
 use super::unnamed::confirm_template;
 use crate::client_error::{failure, with_sources};
 use crate::cluster::Cluster;
+use crate::conflicts;
 use crate::context::Context;
 use crate::follow::{
     CommittedChange, Headline, RefreshResult, finish_change, finish_with_goal, is_untouched_since,
@@ -52,6 +53,7 @@ pub async fn up(driver: Driver<'_>, request: &mut PlanRequest, refreshes: bool) 
         session,
         execution,
     } = driver;
+    confirm_conflicts(driver, request).await?;
     request.confirm_duplicates(driver).await?;
     confirm_template(driver, request).await?;
     let reply = session
@@ -68,10 +70,27 @@ pub async fn up(driver: Driver<'_>, request: &mut PlanRequest, refreshes: bool) 
     .await
 }
 
+/// If `request` has conflicts, shows its plan and asks. Only that plan is then applied.
+async fn confirm_conflicts(driver: Driver<'_>, request: &mut PlanRequest) -> Outcome {
+    if request.conflicts.is_empty() {
+        return Ok(());
+    }
+    conflicts::require_person(driver.ctx, driver.execution, &request.conflicts)?;
+    let plan = request.compute(driver.ctx, driver.session).await?;
+    driver.show(&plan)?;
+    let accepted = conflicts::present(driver.ctx, driver.execution, &plan.summary.warnings)?;
+    let question = request.duplicates_question(driver, &plan)?;
+    driver.confirm(request.stack(), false, question).await?;
+    request.options.accepted_conflicts = accepted;
+    (request.submission.plan_id).get_or_insert(plan.summary.plan_id);
+    Ok(())
+}
+
 /// Opens a session, submits `request`, and follows the change.
 pub async fn submit(ctx: &Context<'_>, mut request: PlanRequest, wait_mode: WaitMode) -> Outcome {
     let session = request.open(ctx, Purpose::for_wait_mode(wait_mode)).await?;
     let outcome = async {
+        conflicts::refuse(&request.conflicts)?;
         let reply = send(ctx, &*session, &request).await?;
         let change = CommittedChange::submitted(request.stack(), &reply);
         finish_change(ctx, &*session, change, wait_mode).await

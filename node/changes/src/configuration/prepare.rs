@@ -10,6 +10,7 @@ use crate::submission::{
 };
 use anneal_definition::source_stack::BACKEND;
 use anneal_issuer::rules::{RuleKey, RuleSet};
+use anneal_proto::conflict::Conflict;
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Consent, Difference, DriftPolicy, OnFailure, StackOptions},
@@ -110,6 +111,8 @@ pub(crate) struct ConfigurationChange {
     pub(crate) source: SourceChange,
     /// Not yet part of `difference` either.
     pub(crate) basis: PlanBasis,
+    /// The conflicts that the apply must accept.
+    pub(crate) conflicts: Vec<Conflict>,
 }
 
 impl PreparedConfiguration {
@@ -126,6 +129,7 @@ impl PreparedConfiguration {
             run: self.run,
             source: self.source,
             basis: self.basis,
+            conflicts: Conflict::among(&self.plan.summary.warnings),
         };
         (self.plan, change)
     }

@@ -16,6 +16,7 @@ use super::{
     ConfigurationChange, ConfigurationPlan, ConfigurationRequest, ConfigurationSources, Purpose,
     StoredStack, identity, last_apply, planning_host, source,
 };
+use crate::conflicts;
 use crate::isolation::isolation;
 use crate::kept::{ITEM_BYTES, KeptPreviews, Snapshot};
 
@@ -39,6 +40,11 @@ impl ConfigurationSources<'_> {
         if header.returns_inputs {
             let document = crate::inputs::parameters_document(&change.difference);
             plan.extra_documents.push(document);
+        }
+        if conflicts::forbids_apply(&plan.summary) {
+            plan.summary.plan_id.clear();
+            plan.record.clear();
+            plan.reusable = None;
         }
         // Whether an object may be imported also depends on other stacks.
         if let Some(inputs) =
@@ -67,6 +73,7 @@ impl ConfigurationSources<'_> {
             Err(_) => self.prepare(received, purpose)?.into_parts().1,
         };
         self.compiler.admit(header, &change.difference)?;
+        conflicts::require_accepted(header, std::mem::take(&mut change.conflicts))?;
         source::record(self.replica, received, &mut change)?;
         last_apply::record(self.replica, header, &mut change);
         if let Some((run, credentials)) = change.run.as_ref().zip(received.credentials.as_ref()) {

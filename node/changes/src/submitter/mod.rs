@@ -30,7 +30,7 @@ use crate::submission::{
 };
 use anneal_definition::Limits;
 use anneal_memory::MemoryMonitor;
-use anneal_proto::v1;
+use anneal_proto::{conflict::Conflict, v1};
 use anneal_provider_core::activity;
 use anneal_resource::{imports, storage::StorageMeter};
 use anneal_statemachine::{
@@ -53,6 +53,7 @@ pub use self::{
 };
 use crate::{
     configuration::{ConfigurationPlanner, IncrementalPlans},
+    conflicts,
     kept::KeptPreviews,
     preview::DriftMonitor,
     queue::{self, PlanQueue},
@@ -278,6 +279,8 @@ impl Submitter {
         }
         let (mut prepared, mut effects) =
             self.prepare(context.clone(), Arc::clone(received)).await?;
+        conflicts::require_accepted(header, Conflict::among(&prepared.warnings))?;
+        prepared.warnings.retain(|warning| !warning.is_conflict());
         let change = match (&prepared.base, header.verb()) {
             (None, _) => ChangeKind::Create,
             (Some(current), v1::Verb::Delete) => {

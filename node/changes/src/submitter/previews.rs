@@ -69,6 +69,9 @@ pub async fn preview(
     summary.has_changes |= acts > 0 || !summary.unknown_groups.is_empty();
     let warnings = submitter.check_constraints(checks, &received).await?;
     summary.warnings.extend(warnings);
+    if crate::conflicts::forbids_apply(&summary) {
+        summary.plan_id.clear();
+    }
     let plan = PlanReport {
         summary,
         resources,

@@ -253,6 +253,7 @@ impl Configurations {
             is_display_only: false,
             import: None,
             reads_planned_outputs: std::cell::Cell::default(),
+            conflicts: std::cell::RefCell::default(),
         }
     }
 }

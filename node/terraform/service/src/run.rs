@@ -87,6 +87,8 @@ pub(crate) struct Run<'a> {
     pub(crate) import: Option<(InstanceAddress, String)>,
     /// Set after planning, if a data source has read one of the request's planned sources.
     pub(crate) reads_planned_outputs: Cell<bool>,
+    /// The conflicts that planning has found. They are not masked, and so must quote no value.
+    pub(crate) conflicts: RefCell<Vec<anneal_proto::conflict::Conflict>>,
 }
 
 /// State shared by the steps of a plan, once the configuration is loaded and its provider plugins
@@ -127,6 +129,8 @@ impl Run<'_> {
         match result {
             Ok(Attempt::Complete(mut plan)) => {
                 plan.summary.warnings = to_problems(&diagnostics);
+                let conflicts = self.conflicts.take().into_iter();
+                (plan.summary.warnings).extend(conflicts.map(v1::Problem::from));
                 Ok(Attempt::Complete(plan))
             }
             Ok(incomplete) => Ok(incomplete),

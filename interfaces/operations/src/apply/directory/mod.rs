@@ -18,6 +18,7 @@ pub(crate) use self::applier::{Round, Scope};
 pub(super) use self::saved::apply_saved;
 use super::driver::Driver;
 use super::holds::Asked;
+use crate::conflicts;
 use crate::context::Context;
 use crate::diagnostics;
 use crate::options::{ChangeOptions, Execution, TerraformOptions};
@@ -204,13 +205,15 @@ impl Attempt for DirectoryAttempt<'_, '_> {
             if !has_work(ctx, change)? {
                 return Ok(Ok(None));
             }
+            conflicts::require_person(ctx, applier.driver.execution, &change.conflicts)?;
             running::try_plan(ctx, session, &change.request).await?
         };
-        let plan = match planned {
+        let mut plan = match planned {
             Ok(plan) => plan,
             Err(error) if is_outdated(&error) => return Ok(Err(Reason::SelectionTaken(error))),
             Err(error) => return Err(diagnostics::rejection(ctx, error)),
         };
+        change.add_conflicts(&mut plan);
         if !*has_answers {
             match applier.ask_about_holds(&change.request, &plan).await? {
                 Asked::Unchanged => {}

@@ -6,6 +6,7 @@ mod start;
 use std::path::Path;
 use std::time::SystemTime;
 
+use anneal_client::conflict::Conflict;
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, StackName, Text, v1};
 use anneal_report::exit::{Failure, Outcome};
 use anneal_tf_workdir::identity::{
@@ -69,6 +70,8 @@ pub struct Change {
     pub(crate) other_names: Vec<String>,
     /// The name for a new stack if it is free, because another new stack will take an earlier one.
     pub(crate) preferred_name: Option<String>,
+    /// What [`Self::select_stack`] has found to contradict the change.
+    pub(crate) conflicts: Vec<Conflict>,
 }
 
 impl Change {
@@ -220,6 +223,7 @@ impl Change {
             related: None,
             other_names: Vec::new(),
             preferred_name: None,
+            conflicts: Vec::new(),
         })
     }
 
@@ -239,6 +243,7 @@ impl Change {
         session: &dyn Session,
         is_applicable: bool,
     ) -> Outcome {
+        self.conflicts.clear();
         let (client, header) = (session.cluster(), &mut self.request.header);
         let found =
             configuration::select_stack(client, &header.namespace, &self.identity, &self.choice);
@@ -321,6 +326,12 @@ impl Change {
             ctx.warn(&format!("this configuration has no stack yet\n  {hint}"));
         }
         Ok(())
+    }
+
+    /// Adds the conflicts that the client has found to those that the member has found for `plan`.
+    pub(crate) fn add_conflicts(&self, plan: &mut ConfigurationPlan) {
+        let conflicts = self.conflicts.iter().cloned().map(v1::Problem::from);
+        plan.summary.warnings.extend(conflicts);
     }
 
     /// Returns the other stack that this directory last applied with this backend and workspace.

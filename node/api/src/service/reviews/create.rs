@@ -5,6 +5,7 @@ use std::{io::Read as _, sync::Arc};
 use anneal_changes::configuration::last_apply::AppliedRoot;
 use anneal_changes::submission::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
 use anneal_plan_summary::history;
+use anneal_proto::conflict::Conflict;
 use anneal_proto::v1::{self, ReviewState, plan_document, text_part::Kind};
 use anneal_statemachine::access::Role;
 use anneal_telemetry::clock::now_ms;
@@ -192,6 +193,11 @@ impl Api {
             is_destructive,
         } = self.plan_for_review(received).await?;
         let summary = plan.summary.clone().unwrap_or_default();
+        // An approval accepts a plan, and its apply asks nobody.
+        let conflicts = Conflict::among(&summary.warnings);
+        if !conflicts.is_empty() {
+            return Err(to_status(SubmitError::Unaccepted(conflicts)));
+        }
         // A plan that has read none of the planned outputs has an id, like any other.
         let is_provisional = plan::has_planned_sources(&header) && summary.plan_id.is_empty();
         omit_planned_outputs(&mut submission);
@@ -345,6 +351,7 @@ fn normalize(mut submission: v1::SubmitWhole) -> v1::SubmitWhole {
     (header.plan_id, header.in_full) = (None, false);
     header.reports_progress = false;
     header.returns_inputs = false;
+    header.accepted_conflicts.clear();
     if let Some(configuration) = &mut header.configuration {
         (configuration.color, configuration.terraform_json) = (false, false);
         configuration.extra_documents.clear();
