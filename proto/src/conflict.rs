@@ -40,6 +40,10 @@ conflict_codes! {
     OtherRepository = "other_repository",
     /// The root has no stack, but its history contains the commit from which another stack was applied.
     RemoteChanged = "remote_changed",
+    /// The name of a new stack decides between credential rules, but nobody has chosen that name.
+    DerivedStackName = "derived_stack_name",
+    /// The plan would store the identity of the role that only plans have.
+    PlanRoleStored = "plan_role_stored",
 }
 
 /// A fact that contradicts a run, and the way to resolve it.

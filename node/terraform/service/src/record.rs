@@ -370,6 +370,7 @@ pub(crate) fn digest_inputs(
         accept_changes: false,
         is_auto_approved: false,
         is_part_of_apply: false,
+        has_derived_name: false,
         executables: Vec::new(),
         file_metadata: Vec::new(),
         variables: Vec::new(),
