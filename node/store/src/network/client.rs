@@ -4,7 +4,10 @@
 //! release that is too old for the cluster. Raft then backs off between attempts. Log entry
 //! payloads are opaque to this module.
 
-use std::{future::Future, time::Duration};
+use std::{
+    future::Future,
+    time::{Duration, Instant},
+};
 
 use anneal_proto::peer::v1::{
     AppendRequest, AppendResponse, ProgressRequest, peer_client::PeerClient,
@@ -28,8 +31,8 @@ use tokio::sync::oneshot;
 use tonic::{Code, Request, Status, Streaming, transport::Channel};
 
 use super::{
-    Addressee, Channels, ClusterLevel, MAX_MESSAGE_BYTES, Purpose, UnsupportedLevel,
-    advertised_level, send_checkpoint, unanswered::SentRequests,
+    Addressee, Channels, CheckpointRecipients, ClusterLevel, MAX_MESSAGE_BYTES, Purpose,
+    UnsupportedLevel, advertised_level, send_checkpoint, unanswered::SentRequests,
 };
 use crate::{
     codec::{self, DecodeError},
@@ -63,6 +66,7 @@ pub struct PeerNetwork {
     level: ClusterLevel,
     channels: Channels,
     alarms: Alarms,
+    recipients: CheckpointRecipients,
 }
 
 impl PeerNetwork {
@@ -73,12 +77,18 @@ impl PeerNetwork {
             level,
             channels,
             alarms: Alarms::default(),
+            recipients: CheckpointRecipients::default(),
         }
     }
 
     /// Reports rejected checkpoints to `alarms`.
     pub(crate) fn with_alarms(self, alarms: Alarms) -> Self {
         Self { alarms, ..self }
+    }
+
+    /// Returns the members that are catching up from a checkpoint of this member.
+    pub(crate) fn checkpoint_recipients(&self) -> CheckpointRecipients {
+        self.recipients.clone()
     }
 
     fn connection(&self, target: u64, node: &MemberNode, purpose: Purpose) -> PeerConnection {
@@ -98,6 +108,7 @@ impl PeerNetwork {
             failures: 0,
             alarms: self.alarms.clone(),
             has_raised_alarm: false,
+            recipients: self.recipients.clone(),
         }
     }
 }
@@ -128,6 +139,7 @@ pub struct PeerConnection {
     failures: u32,
     alarms: Alarms,
     has_raised_alarm: bool,
+    recipients: CheckpointRecipients,
 }
 
 /// Raft drops the connection once the peer has a checkpoint or no longer needs one from this member.
@@ -369,9 +381,13 @@ impl NetSnapshot<TypeConfig> for PeerConnection {
             }
         };
         self.check_release(&option).await?;
+        let index = checkpoint.position().index();
         let parts = send_checkpoint::parts(&vote, checkpoint);
         let request = self.addressee.address(parts);
         let mut client = self.client()?;
+        let member_id = self.addressee.member_id;
+        let recipients = self.recipients.clone();
+        recipients.transfer_started(member_id, index, Instant::now());
         let transfer = async {
             let reply = client.install_snapshot(request).await;
             if let Err(status) = &reply
@@ -382,21 +398,31 @@ impl NetSnapshot<TypeConfig> for PeerConnection {
             }
             reply
         };
-        tokio::select! {
+        let response = tokio::select! {
             closed = cancel => Err(closed.into()),
             () = tokio::time::sleep(option.hard_ttl()) => {
                 let reason = format!("the checkpoint transfer did not finish within {:?}", option.hard_ttl());
                 Err(Unreachable::from_string(reason).into())
             }
-            reply = transfer => {
-                let reply = reply.map_err(|status| unreachable(&status))?.into_inner();
-                let vote = codec::required(reply.vote, "the `vote` field of a Raft snapshot \
-                     response is missing");
-                let vote = vote.map_err(|error| malformed(&error))?;
-                Ok(SnapshotResponse::new(codec::raft::read_vote(vote)))
-            }
+            reply = transfer => read_snapshot_response(reply),
+        };
+        if response.is_err() {
+            recipients.transfer_failed(member_id);
         }
+        response
     }
+}
+
+fn read_snapshot_response(
+    reply: Result<tonic::Response<anneal_proto::peer::v1::SnapshotResponse>, Status>,
+) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+    let reply = reply.map_err(|status| unreachable(&status))?.into_inner();
+    let vote = codec::required(
+        reply.vote,
+        "the `vote` field of a Raft snapshot response is missing",
+    );
+    let vote = vote.map_err(|error| malformed(&error))?;
+    Ok(SnapshotResponse::new(codec::raft::read_vote(vote)))
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ mod client;
 pub mod identify;
 mod level;
 pub(crate) mod receive_checkpoint;
+mod recipients;
 mod revocation;
 pub mod roles;
 mod send_checkpoint;
@@ -20,6 +21,7 @@ pub use anneal_x509 as certificate;
 pub use channels::{Channels, Purpose};
 pub use client::PeerNetwork;
 pub use level::{ClusterLevel, UnsupportedLevel};
+pub(crate) use recipients::CheckpointRecipients;
 pub use tls::{PeerCertificate, Tls, TlsError, TlsFiles};
 
 /// Maximum gRPC message size. Must exceed the largest command, whose size is checked at proposal

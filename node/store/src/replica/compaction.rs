@@ -6,6 +6,7 @@
 use std::time::{Duration, Instant};
 
 use super::Replica;
+use crate::network::CheckpointRecipients;
 
 /// Interval between checks of the log size.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -43,7 +44,7 @@ impl Default for LogLimits {
 }
 
 /// Triggers checkpoints and log purges until Raft stops.
-pub(super) async fn run(replica: Replica, limits: LogLimits) {
+pub(super) async fn run(replica: Replica, limits: LogLimits, recipients: CheckpointRecipients) {
     let mut last_request = None;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -66,6 +67,15 @@ pub(super) async fn run(replica: Replica, limits: LogLimits) {
             .oldest_within(limits.keep_bytes)
             .max(checkpoint.saturating_sub(limits.keep_entries));
         let upto = keep_from.saturating_sub(1).min(checkpoint);
+        let replication = replica.metrics().replication.unwrap_or_default();
+        let matched = |id| {
+            replication
+                .get(&id)
+                .copied()
+                .flatten()
+                .map_or(0, |last| last.index)
+        };
+        let upto = recipients.limit_purge(upto, matched, now);
         let purged = log.purged().map_or(0, |purged| purged.index);
         if upto > purged && replica.raft().trigger().purge_log(upto).await.is_err() {
             return;

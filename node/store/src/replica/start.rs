@@ -231,6 +231,7 @@ impl Replica {
         let level = shared.level().clone();
         let alarms = Alarms::default();
         let network = PeerNetwork::new(addressee.cluster_id.clone(), level, channels.clone());
+        let recipients = network.checkpoint_recipients();
         let network = RoutedNetwork {
             network: network.with_alarms(alarms.clone()),
             roster: roster.clone(),
@@ -284,7 +285,7 @@ impl Replica {
         replica.spawn_until_stopped("the log writer", writes);
         let follow = tokio::spawn(leadership::track(raft, shared, roster, view));
         replica.supervise("the leadership tracking task", follow);
-        let compaction_task = compaction::run(replica.clone(), config.limits.clone());
+        let compaction_task = compaction::run(replica.clone(), config.limits.clone(), recipients);
         replica.spawn_until_stopped("the log compaction task", compaction_task);
         let members = members::run(replica.clone());
         replica.spawn_until_stopped("the membership maintenance task", members);
