@@ -193,8 +193,7 @@ pub(super) async fn remove_stack(
     Ok(with_warnings(api.start_work(outcome)?, &kept))
 }
 
-/// Adds each warning to the response's metadata, as `CODE: MESSAGE`. `ChangeReply` cannot hold a
-/// list, because clients rely on it being `Copy`.
+/// Adds each warning to the response's metadata, as `CODE: MESSAGE`.
 fn with_warnings<T>(mut response: Response<T>, warnings: &[v1::Problem]) -> Response<T> {
     for warning in warnings {
         if let Ok(value) = format!("{}: {}", warning.code, warning.message).parse() {
