@@ -36,6 +36,8 @@ macro_rules! conflict_codes {
 }
 
 conflict_codes! {
+    /// The working directory keeps a generated file whose source the checkout has deleted.
+    OrphanedFile = "orphaned_file",
     /// The stack of this name belongs to a template in another repository.
     OtherRepository = "other_repository",
     /// The root has no stack, but its history contains the commit from which another stack was applied.

@@ -276,7 +276,7 @@ mod tests {
             mode: 0o4600,
             digest: blake3::hash(data.as_bytes()).as_bytes().to_vec().into(),
             data: data.to_owned().into(),
-            resource: String::new(),
+            ..GeneratedFile::default()
         };
         let reply = GeneratedFilesReply {
             files: vec![file],

@@ -7,6 +7,7 @@ mod exclusion;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ffi::OsString;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io, num::NonZero, panic::resume_unwind, thread};
 
@@ -31,6 +32,9 @@ const ENTRY_BYTES: usize = 8;
 
 /// Fewer files are read in less time than another thread takes to start.
 const MIN_FILES_PER_THREAD: usize = 256;
+
+/// The widest mode that a member gives an uploaded directory.
+const PUBLIC_DIRECTORY: u32 = 0o755;
 
 const IGNORE_HINT: &str = "To exclude files from the upload, list them in .terraformignore.";
 
@@ -89,6 +93,8 @@ pub(super) struct Selection {
     pub(super) temporary: BTreeSet<PathBuf>,
     /// The ignored paths that a program does not get: hidden ones, and links out of the project.
     pub(super) omitted: BTreeSet<PathBuf>,
+    /// The modes of the walked directories that group or others cannot read.
+    pub(super) private_directories: BTreeMap<PathBuf, u32>,
     /// The selected files that may be unreadable, or saved plans.
     unchecked: HashSet<PathBuf>,
     /// The changes of the running [`Self::attempt`].
@@ -135,6 +141,7 @@ impl Selection {
             modules: BTreeSet::new(),
             temporary: BTreeSet::new(),
             omitted: BTreeSet::new(),
+            private_directories: BTreeMap::new(),
             unchecked: HashSet::new(),
             journal: Vec::new(),
             packages: Vec::new(),
@@ -462,6 +469,12 @@ impl Selection {
             }
         }
         levels.pop();
+        let mode = fs::metadata(&path).map_or(PUBLIC_DIRECTORY, |it| it.permissions().mode());
+        // The member must be able to use its copy.
+        let mode = (mode & PUBLIC_DIRECTORY) | 0o700;
+        if mode != PUBLIC_DIRECTORY {
+            self.private_directories.insert(directory.to_owned(), mode);
+        }
         self.record(directory, Kind::Directory)
     }
 

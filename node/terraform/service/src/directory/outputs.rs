@@ -153,6 +153,7 @@ impl<'a> Reply<'a> {
             digest: Bytes::copy_from_slice(&digest),
             data: data.into(),
             resource: resource.to_owned(),
+            directory_mode: 0,
         });
         Ok(())
     }
