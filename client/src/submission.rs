@@ -214,6 +214,7 @@ impl Submission {
         v1::SubmitHeader {
             configuration: None,
             grants: Vec::new(),
+            has_limited_author: false,
             request_id: self.request_id.as_str().to_owned(),
             namespace: self.stack.namespace.clone(),
             name: self.stack.name.clone(),

@@ -178,6 +178,8 @@ pub enum Feature {
     /// After the cluster is restored from a backup, the rollback of a change that was unfinished in
     /// the backup holds the destruction of the restored objects, as it did at level 3.
     RollbacksSpareRestoredObjects,
+    /// Enables `StackOptions::has_limited_author`.
+    LimitedAuthors,
 }
 
 impl Feature {
@@ -235,6 +237,7 @@ impl Feature {
             | Self::VoidedReads
             | Self::ApplyRecords
             | Self::CreateOrUpdate => 5,
+            Self::LimitedAuthors => 6,
             Self::RollbacksSpareRestoredObjects => 6,
         }
     }

@@ -440,6 +440,15 @@ impl Caller {
         })
     }
 
+    /// Whether the caller's changes are restricted in a namespace that has no policy.
+    ///
+    /// The changes of a Keystone user are not, because they must manage the user's cloud objects.
+    /// They can use only that user's credentials, and run nothing on a member.
+    pub(crate) fn is_limited(&self) -> bool {
+        !self.has_role(Role::Operator, None)
+            && !matches!(self.auth_method, AuthMethod::ExternalUser(_))
+    }
+
     /// Whether the caller has at least `role` in any namespace.
     pub(crate) fn has_role_in_any_namespace(&self, role: Role) -> bool {
         self.grants.iter().any(|grant| grant.role >= role)

@@ -10,6 +10,7 @@ use crate::submission::{
 };
 use anneal_definition::source_stack::BACKEND;
 use anneal_issuer::rules::{RuleKey, RuleSet};
+use anneal_policy::PolicyScope;
 use anneal_proto::conflict::Conflict;
 use anneal_proto::v1;
 use anneal_statemachine::{
@@ -179,7 +180,7 @@ impl ConfigurationSources<'_> {
         }
         let options = stack_options(job.received, job.base.as_ref())?;
         identity::check(header, job.base.as_ref().zip(stack))?;
-        let (policy, mut sandbox) = replica.read(|state| isolation(state, &header.namespace));
+        let (policy, mut sandbox) = replica.read(|state| isolation(state, PolicyScope::of(header)));
         if matches!(job.purpose, Purpose::Preview) && !is_part_of_apply(header) {
             sandbox = sandbox.for_plans();
         }

@@ -8,6 +8,7 @@ use std::{any::Any, sync::Arc};
 use crate::submission::{
     CurrentStack, ReceivedSubmission, StackReader as _, SubmitError, predecessor, stored_head,
 };
+use anneal_policy::PolicyScope;
 use anneal_statemachine::command::Difference;
 use anneal_store::replica::Replica;
 
@@ -95,7 +96,7 @@ impl ConfigurationSources<'_> {
     ) -> Result<ConfigurationChange, &'static str> {
         let (replica, header, host) = (self.replica, &received.header, self.monitor.host());
         let base = replica.stack(&header.namespace, &header.name);
-        let (policy, sandbox) = replica.read(|state| isolation(state, &header.namespace));
+        let (policy, sandbox) = replica.read(|state| isolation(state, PolicyScope::of(header)));
         let stack = base.as_ref().map(|base| outline(replica, base));
         let stack = stack.transpose().map_err(|_| "unreadable stack")?;
         let store = directory_store(replica, base.as_ref().map(|base| base.id));

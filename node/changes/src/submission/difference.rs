@@ -179,6 +179,7 @@ pub fn merge_options(given: Option<v1::StackOptions>, before: StackOptions) -> S
         publishes_state: before.publishes_state,
         lacks_check_credentials: before.lacks_check_credentials,
         source: before.source,
+        has_limited_author: before.has_limited_author,
         reviews_when_out_of_date: (given.review_when_out_of_date)
             .unwrap_or(before.reviews_when_out_of_date),
         replaces_lost_creates: (given.replace_lost_creates).unwrap_or(before.replaces_lost_creates),

@@ -3,6 +3,7 @@
 
 mod admission;
 mod apply_plan;
+mod authorship;
 mod automatic_rollback;
 mod configuration;
 mod consent;
@@ -30,6 +31,8 @@ use crate::submission::{
 };
 use anneal_definition::Limits;
 use anneal_memory::MemoryMonitor;
+pub use anneal_policy::Authorship;
+use anneal_policy::PolicyScope;
 use anneal_proto::{conflict::Conflict, v1};
 use anneal_provider_core::activity;
 use anneal_resource::{imports, storage::StorageMeter};
@@ -111,6 +114,8 @@ pub struct ChangeContext {
     pub by: Option<Text>,
     /// The caller's delegated credentials, for a deletion or a check.
     pub credentials: Option<Text>,
+    /// Who has written the source that the stack has after the change.
+    pub authorship: Authorship,
 }
 
 /// Prepares and proposes stack changes. Clones share the same memory and concurrency limits.
@@ -567,7 +572,16 @@ impl ChangeContext {
             by: author(&header.by)?,
             credentials: (header.verb() == v1::Verb::Delete && !header.delegated.is_empty())
                 .then(|| header.delegated.as_str().into()),
+            authorship: Authorship::of(header),
         })
+    }
+
+    fn scope(&self) -> PolicyScope<'_> {
+        PolicyScope {
+            namespace: &self.namespace,
+            stack: &self.name,
+            authorship: self.authorship,
+        }
     }
 
     fn to_command(&self, change: Change) -> ChangeStack {

@@ -270,7 +270,7 @@ impl DriftReader {
                 last_change: row.last_change,
                 stack_id: resource.stack,
                 caller_credentials: stack.row.caller_credentials.clone(),
-                sandbox: anneal_resource::sandbox::of_namespace(machine, &stack.row.namespace),
+                sandbox: anneal_resource::sandbox::of_row(machine, stack.row),
                 stack: stack.row.name.clone(),
                 resource: resource.name.clone(),
                 physical_id: row.physical_id.clone(),

@@ -346,6 +346,7 @@ pub(super) fn options(options: &StackOptions) -> proto::StackOptions {
         source: options.source.as_ref().map(digest),
         reviews_when_out_of_date: options.reviews_when_out_of_date,
         replaces_lost_creates: options.replaces_lost_creates,
+        has_limited_author: options.has_limited_author,
     }
 }
 
@@ -371,6 +372,7 @@ pub(super) fn read_options(options: proto::StackOptions) -> Result<StackOptions,
         source: read_optional_digest(options.source)?,
         reviews_when_out_of_date: options.reviews_when_out_of_date,
         replaces_lost_creates: options.replaces_lost_creates,
+        has_limited_author: options.has_limited_author,
     })
 }
 

@@ -223,6 +223,9 @@ pub struct StackOptions {
     pub reviews_when_out_of_date: bool,
     /// Whether a configuration's plans permit one replacement of each create that is lost.
     pub replaces_lost_creates: bool,
+    /// Whether a caller whose role is limited to namespaces wrote part of the stack's source. Until
+    /// the namespace has a policy, all work for such a stack is restricted.
+    pub has_limited_author: bool,
 }
 
 impl StackOptions {
@@ -261,6 +264,7 @@ impl Default for StackOptions {
             source: None,
             reviews_when_out_of_date: false,
             replaces_lost_creates: false,
+            has_limited_author: false,
         }
     }
 }

@@ -57,6 +57,8 @@ impl Api {
         }
         let inputs = UnstoredInputs::of(&message);
         inputs.add_to(&mut received)?;
+        // The review keeps the authorship of its planner, unless the caller adds to it.
+        received.header.has_limited_author |= caller.is_limited && !inputs.is_empty();
         self.prepare_standing_reads(&received.header).await?;
         entry.stored.last_request_id = message.request_id;
         entry.review.set_state(ReviewState::Applying);
