@@ -21,15 +21,13 @@ use anneal_definition::{
 
 use crate::compile::condition::Conditions;
 use crate::compile::nested::{CompositeKind, NestingLevel};
+use crate::eval::PLACEHOLDER;
 use crate::field_path::{FieldPath, Step};
 use crate::literal::Reporter;
 use crate::misread::{ExpectedType, Misread, wanted};
 use crate::parameter::Parameters;
 use crate::tree::{Entry, NodeKind, NodeRef};
 use anneal_definition::ProblemMessage;
-
-/// The type that ignores its properties and has no attributes.
-pub(crate) const PLACEHOLDER: &str = "OS::Heat::None";
 
 /// The result of looking up a resource name in a reference.
 pub(crate) enum Neighbour<'a> {
