@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use anneal_client::{Goal, StackName, v1};
+use anneal_client::{Goal, StackName, codes, v1};
 use anneal_report::exit::{Failure, Outcome};
 use anneal_report::summary::ChangeSummary;
 
@@ -21,6 +21,9 @@ use crate::plan::request::PlanRequest;
 use crate::select::mistakes;
 use crate::select::target::{self, Target};
 use crate::session::{Listening, Purpose, Session};
+
+/// The number of actions that the cluster accepts in one approval.
+const MAX_APPROVALS: usize = 1_000;
 
 /// Builds the request of `up` for the template that `argument` and `change` select.
 pub async fn request(
@@ -148,6 +151,9 @@ async fn refresh_and_wait(
         }
                 };
         change.changed |= refreshed.has_drift;
+        if refreshed.has_vanished {
+            recreate_vanished(session.cluster(), stack).await?;
+        }
     }
     if !change.changed
         && let Some(converged) = converged_already(session.cluster(), stack, reply.revision).await?
@@ -172,6 +178,21 @@ async fn refresh_and_wait(
     }
     let wait_mode = wait_mode.remaining_after(started.elapsed());
     finish_with_goal(ctx, session, change, goal, wait_mode).await
+}
+
+/// Approves the recreation of the objects that the refresh has found missing. The whole template
+/// asks for those objects, but was submitted before their loss was known. Holds for any other reason,
+/// such as protection or a mass disappearance, stay.
+async fn recreate_vanished(client: &dyn Cluster, stack: &StackName) -> Outcome {
+    let mut held = client.list_held(stack).await.map_err(failure)?;
+    held.retain(|action| {
+        let reason = action.reason.as_ref();
+        reason.is_some_and(|reason| reason.code == codes::VANISHED_HELD)
+    });
+    for actions in held.chunks(MAX_APPROVALS) {
+        client.approve(stack, actions).await.map_err(failure)?;
+    }
+    Ok(())
 }
 
 async fn converged_already(

@@ -179,6 +179,8 @@ impl ExportWriter {
         // Without these options, the adopting stack would repair drift that this stack leaves alone.
         if row.options.drift == DriftPolicy::Report {
             header["drift"] = "report".into();
+        } else if row.options.recreates_missing {
+            header["drift"] = "heal".into();
         }
         if row.options.observe_interval_ms == 0 {
             header["observe_interval_ms"] = 0.into();

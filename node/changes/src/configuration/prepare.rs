@@ -517,6 +517,11 @@ fn stack_options(
             rollback would make changes without a reviewed plan: use --on-failure halt or continue";
         return Err(SubmitError::Argument(message.to_owned()));
     }
+    if header.options.unwrap_or_default().drift() == v1::DriftPolicy::Repair {
+        let message = "the drift policy `repair` is only for templates: for a Terraform \
+            configuration, use --drift heal or report";
+        return Err(SubmitError::Argument(message.to_owned()));
+    }
     if received.credentials.is_some() {
         if header
             .options

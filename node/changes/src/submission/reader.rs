@@ -13,6 +13,7 @@ use anneal_statemachine::{
     command::StackOptions,
     digest::Digest,
     id::{Revision, StackId, Text},
+    level::Feature,
     row::{DefinitionRow, DesiredRow, RevisionRow},
 };
 use bytes::Bytes;
@@ -51,6 +52,11 @@ pub trait StackReader: Send + Sync {
     /// Returns the default options of a new stack of templates.
     fn initial_options(&self, _is_from_heat_api: bool) -> StackOptions {
         StackOptions::default()
+    }
+
+    /// Returns whether the cluster has reached the level of `feature`.
+    fn has_feature(&self, _feature: Feature) -> bool {
+        true
     }
 
     /// Returns whether the stack matches its newest revision and has no obsolete objects.

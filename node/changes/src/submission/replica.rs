@@ -13,6 +13,7 @@ use anneal_statemachine::{
     command::StackOptions,
     digest::Digest,
     id::{Revision, StackId, Text},
+    level::Feature,
     row::{DefinitionRow, DesiredRow, PendingStep, RevisionRow, RowKey, RowValue, StackRow},
     view::Status,
 };
@@ -35,6 +36,10 @@ impl StackReader for Replica {
 
     fn initial_options(&self, is_from_heat_api: bool) -> StackOptions {
         anneal_resource::options::initial(self, is_from_heat_api)
+    }
+
+    fn has_feature(&self, feature: Feature) -> bool {
+        self.read(|state| state.feature_level()) >= feature.since()
     }
 
     fn desired(&self, stack: StackId, resource: &str) -> Option<DesiredRow> {

@@ -122,6 +122,7 @@ pub(crate) fn settings() -> Settings {
         items_per_entry: 10,
         tells_per_entry: 11,
         heat_reports_drift: false,
+        heat_recreates_missing: false,
     }
 }
 

@@ -195,6 +195,9 @@ pub struct StackOptions {
     pub timeout_ms: Option<u64>,
     /// The default drift policy for the stack's resources.
     pub drift: DriftPolicy,
+    /// Whether a user has chosen `heal` for this stack of templates. Without that choice, `Heal` is
+    /// only the default, which users know as `repair`, and recreates no stateful object.
+    pub recreates_missing: bool,
     /// Interval between drift checks of each instance, in milliseconds. Zero disables the checks.
     pub observe_interval_ms: u64,
     /// Maximum number of concurrent actions, enforced by the dispatcher. If `None`, only engine
@@ -252,6 +255,7 @@ impl Default for StackOptions {
             on_failure: OnFailure::Continue,
             timeout_ms: None,
             drift: DriftPolicy::Heal,
+            recreates_missing: false,
             observe_interval_ms: 5 * 60 * 1000,
             parallelism: None,
             protect: false,

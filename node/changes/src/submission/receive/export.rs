@@ -117,9 +117,13 @@ impl Export {
 
     /// Fills in the drift options that the submission omits.
     pub(crate) fn complete_options(&self, options: &mut v1::StackOptions) {
-        let reports = self.drift.as_ref().is_some_and(|policy| policy != "heal");
-        if reports && options.drift() == v1::DriftPolicy::Unspecified {
-            options.set_drift(v1::DriftPolicy::Report);
+        if options.drift() == v1::DriftPolicy::Unspecified {
+            options.set_drift(match self.drift.as_deref() {
+                None => v1::DriftPolicy::Unspecified,
+                Some("heal") => v1::DriftPolicy::Heal,
+                Some("repair") => v1::DriftPolicy::Repair,
+                Some(_) => v1::DriftPolicy::Report,
+            });
         }
         options.observe_interval_ms = options.observe_interval_ms.or(self.observe_interval_ms);
     }
