@@ -4,6 +4,7 @@
 //! where each message is documented. This crate does not depend on the state machine: crates that
 //! use both convert between the types themselves.
 
+mod caller_inputs;
 pub mod codes;
 mod configuration;
 pub mod conflict;

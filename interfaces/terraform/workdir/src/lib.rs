@@ -6,6 +6,7 @@
 //! process can prepare many plans at once.
 
 pub mod backend;
+pub mod caller_inputs;
 pub mod checkout;
 mod console;
 pub mod environment;

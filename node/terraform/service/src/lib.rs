@@ -11,6 +11,7 @@ mod actions;
 mod applied;
 mod archives;
 mod blocks;
+mod caller_inputs;
 mod changed_files;
 mod data_sources;
 mod deferral;
@@ -159,6 +160,7 @@ impl Configurations {
             )
         };
         let configuration = request.header.configuration.as_ref().ok_or_else(missing)?;
+        caller_inputs::check(request, configuration, &self.settings.host_directory)?;
         if configuration.evaluates_checks {
             let plan = self.in_directory(request, configuration, |run| run.evaluate_checks())?;
             return plan.map(Attempt::Complete);

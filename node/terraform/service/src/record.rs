@@ -379,6 +379,7 @@ pub(crate) fn digest_inputs(
         requires_encryption: false,
         lock_timeout_ms: 0,
         inputs: None,
+        caller_inputs: Vec::new(),
         ..it
     });
     // Any checkout that has the stack's identity and the same sources may apply the plan.

@@ -133,7 +133,6 @@ impl Change {
                 "select a cluster with --endpoints",
             ));
         }
-        configuration::warn_about_unused_variables(ctx, &prepared.usage, &flags.credentials.names);
         let files = if ctx.has_endpoints() {
             ReturnedFiles::new(
                 ctx,
@@ -430,7 +429,6 @@ impl Change {
         saved.set_state_at_risk(self.unused_state());
         saved.other_names.clone_from(&self.other_names);
         saved.backend_precondition = self.precondition.to_json();
-        saved.providers.clone_from(&self.usage.providers);
         saved.writes_files = self.usage.writes_files;
         saved.checks.clone_from(&self.usage.checks);
         let settings = saved.header.configuration.as_mut();

@@ -15,6 +15,7 @@ use anneal_tf_value::{Value, json};
 use super::session::Session;
 use super::tasks::check;
 use crate::backend::StateLocation;
+use crate::caller_inputs;
 use crate::environment::Environment;
 use crate::identity::StackIdentity;
 use crate::inputs::{Listing, LoadedRoot};
@@ -105,6 +106,14 @@ pub(super) fn prepare(
             diagnostics,
         )?;
         listing.describe_upload(&mut configuration, &files);
+        let upload = caller_inputs::Upload {
+            loaded: &loaded,
+            layout: &layout,
+            cwd,
+            settings: &configuration,
+            files: &files,
+        };
+        configuration.caller_inputs = caller_inputs::list(environment, &upload, limits);
     } else {
         configuration.local_directory = top.display().to_string();
         configuration.cwd.clone_from(&session.cwd);
@@ -115,7 +124,7 @@ pub(super) fn prepare(
         storable_variables: storable_variables(&loaded),
         files,
         terraform_state: session.unused_state(config),
-        usage: Usage::of_config(environment, config),
+        usage: Usage::of_config(config),
         encryption: encryption(environment, &loaded),
         state_location: session.state_location(&config.root().module, &loaded.inputs),
     })

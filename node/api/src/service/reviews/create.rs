@@ -256,6 +256,8 @@ impl Api {
         };
         if header.configuration.is_some() {
             plan.ephemeral_variables = ephemeral;
+            let stored = submission.header.iter().flat_map(|it| &it.configuration);
+            plan.caller_inputs = stored.flat_map(|it| it.caller_inputs.clone()).collect();
         }
         let content = v1::StoredReviewContent {
             submission: Some(submission),
@@ -379,6 +381,7 @@ fn omit_credentials(submission: &mut v1::SubmitWhole, received: &ReceivedSubmiss
         submission.texts.retain(|it| it.kind() != Kind::Environment);
         let choice = v1::ClusterCredentials::Unspecified;
         settings.choose_credentials(received.credentials.as_ref(), choice);
+        settings.forget_caller_values();
     } else if received.header.verb() == v1::Verb::Delete {
         (submission.texts).retain(|it| it.name != anneal_proto::passed::DOCUMENT);
     }

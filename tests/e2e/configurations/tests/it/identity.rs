@@ -171,9 +171,9 @@ fn arguments_in_the_environment_precede_the_command_line() {
         "more.tf",
         "resource \"aws_vpc\" \"a\" {}\nresource \"local_file\" \"a\" {}",
     );
-    let warned = anneal.run(&["tofu", "apply"]).err;
-    assert!(warned.contains("do not use your AWS_PROFILE"), "{warned}");
-    assert!(warned.contains("--pass-env 'AWS_*'"), "{warned}");
+    let refused = anneal.run(&["tofu", "apply"]).err;
+    assert!(refused.contains("uses your AWS_PROFILE"), "{refused}");
+    assert!(refused.contains("--pass-env 'AWS_*'"), "{refused}");
     std::fs::remove_file(project.path("more.tf")).unwrap();
     assert_eq!(project.output("env"), "a b");
     anneal.ok(&["apply", "-var", "env=last"]);
