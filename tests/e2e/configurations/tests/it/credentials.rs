@@ -165,10 +165,7 @@ fn inputs_of_the_caller_are_replaced_only_by_a_choice_that_the_stack_remembers()
     project.write("../caller/.cloud/key", "caller-key");
     let caller = |home: &str, key: &str| {
         let mut variables = project.variables();
-        variables.push((
-            "HOME".into(),
-            project.path(home).display().to_string().into(),
-        ));
+        variables.push(("HOME".into(), project.path(home).display().to_string()));
         variables.push(("OTHER_KEY".into(), key.into()));
         project.anneal().with_variables(variables)
     };
@@ -186,7 +183,15 @@ fn inputs_of_the_caller_are_replaced_only_by_a_choice_that_the_stack_remembers()
     let same = caller("../member-home", "member");
     same.ok(&["plan", "-out=../saved"]);
     assert_refused(&["apply", "--yes", "../saved"]);
-    same.ok(&["apply", "--yes", "../saved"]);
+    let review = same.json(&["plan", "--request-review"]).unwrap();
+    let id = review["id"].as_str().unwrap();
+    let token = project.ok(&["token", "create", "reviewer", "--role=operator"]);
+    let mut variables = project.variables();
+    variables.push(("ANNEAL_TOKEN".into(), token.out.trim().into()));
+    let reviewer = project.anneal().with_variables(variables);
+    reviewer.ok(&["review", "approve", id, "--yes"]);
+    assert_refused(&["review", "apply", id]);
+    same.ok(&["review", "apply", id]);
     assert_eq!(project.read("../seen"), "member,member-key\n");
 
     assert_refused(&["plan"]);
