@@ -249,6 +249,16 @@ impl Policy {
         )
     }
 
+    /// Checks the size that the namespace's working directories would have on a single host.
+    pub fn check_working_directories(&self, bytes: u64) -> Result<(), Violation> {
+        self.check_bytes(
+            Rule::MaxStorage,
+            self.max_storage_bytes,
+            bytes,
+            "of working directories on a host, where each stack has a copy of its upload",
+        )
+    }
+
     fn check_bytes(
         &self,
         rule: Rule,

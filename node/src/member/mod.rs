@@ -45,7 +45,6 @@ mod scrape;
 mod sign_on;
 mod stack_files;
 mod transport;
-mod trimming;
 mod unavailable;
 mod waiting;
 mod watch;

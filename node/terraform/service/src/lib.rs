@@ -71,9 +71,7 @@ use anneal_tf_plan_io::providers::PluginPool;
 pub use crate::interrupted::CallRecords;
 
 use crate::directory::WorkingDirectory;
-pub use crate::directory::{
-    Cleanup, DirectoryInUse, Snapshot, StackProgress, Trimmer, WorkingDirectories,
-};
+pub use crate::directory::{Cleanup, Snapshot, WorkingDirectories};
 use crate::edits::Edit;
 pub use crate::late::{LateInputs, Runs, SharedValues, SharingError};
 use crate::problems::Failure;
@@ -94,7 +92,6 @@ pub struct Configurations {
     pool: PluginPool,
     late: Option<Arc<LateInputs>>,
     peers: Option<Arc<dyn PluginPeers>>,
-    on_upload: Box<dyn Fn() + Send + Sync>,
 }
 
 impl Configurations {
@@ -105,7 +102,6 @@ impl Configurations {
             pool,
             late: None,
             peers: None,
-            on_upload: Box::new(|| ()),
         }
     }
 
@@ -113,13 +109,6 @@ impl Configurations {
     #[must_use]
     pub fn with_peers(mut self, peers: Arc<dyn PluginPeers>) -> Self {
         self.peers = Some(peers);
-        self
-    }
-
-    /// Sets a function to call whenever a plan has written its upload to disk.
-    #[must_use]
-    pub fn on_upload(mut self, listener: impl Fn() + Send + Sync + 'static) -> Self {
-        self.on_upload = Box::new(listener);
         self
     }
 
@@ -220,10 +209,7 @@ impl Configurations {
             .user()
             .map_err(|failure| SubmitError::Argument(failure.message))?;
         if configuration.local_directory.is_empty() {
-            let directory =
-                WorkingDirectory::uploaded(host_directory, request, configuration, waits)?;
-            (self.on_upload)();
-            return Ok(directory);
+            return WorkingDirectory::uploaded(host_directory, request, configuration, waits);
         }
         if !self.settings.allows_local_directory {
             let reason = "this member does not accept `local_directory`; upload the files";

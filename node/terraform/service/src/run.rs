@@ -310,7 +310,7 @@ impl Run<'_> {
         diagnostics.extend(missing_objects::in_other_accounts(&plan).into_values());
         if self.directory.copies().is_some() {
             diagnostics.extend(pin::warn_about_programs(&loaded.config, &plan));
-            diagnostics.extend(self.directory.warn_about_leftovers());
+            diagnostics.extend(self.check_orphans(&loaded.config, &plan)?);
         }
         if let Some(upload) = &self.directory.view
             && !(self.configuration.destroy || plan.is_refresh_only || self.import.is_some())
