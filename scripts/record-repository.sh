@@ -9,7 +9,6 @@ issuer() { # an active key, a key that is only published, and a stack that saves
   ok cluster issuer enable https://issuer.invalid --token-lifetime 10m
   ok cluster issuer rotate
   ok namespace credentials set issued service --audience recorded --apply-env 'SERVICE_TOKEN={token}'
-  ok namespace credentials set issued service --audience other --stacks 'other-*'
   ok namespace credentials set issued unused --audience unused
   ok namespace credentials unset issued unused
   configuration tf-issued <<END
@@ -20,6 +19,7 @@ resource "terraform_data" "login" {
 }
 END
   ok apply tf-issued --yes --wait=120s
+  ok namespace credentials set issued service --audience other --stacks 'other-*'
   "$anneal" cluster issuer show -o json >issuer.json
   "$anneal" namespace credentials list issued -o json >rules.json
   ok cluster issuer export keys

@@ -34,6 +34,7 @@ pub mod plan;
 pub mod plan_again;
 pub mod repository;
 pub mod resolve;
+mod roots_file;
 pub mod select;
 pub mod session;
 mod status;

@@ -1,5 +1,5 @@
 //! Describes a caller's credential for storage, and tells later whether its access has been
-//! withdrawn. Expiry alone withdraws nothing, because the credentials of CI jobs last only minutes.
+//! withdrawn. Expiry is no withdrawal, because the credentials of CI jobs last only minutes.
 
 use anneal_proto::v1;
 use anneal_statemachine::{

@@ -195,6 +195,7 @@ impl ConfigurationSources<'_> {
             .flatten();
         let rules = self.credential_rules(header, &run)?;
         let keys = rules.keys_for(&header.name);
+        let name_conflict = self.check_new_name(job, &rules)?;
         let attempt = self.planner.plan(&ConfigurationRequest {
             header,
             files: &received.files,
@@ -224,10 +225,7 @@ impl ConfigurationSources<'_> {
         })?;
         Ok(match attempt {
             Attempt::Complete(mut plan) => {
-                if stack.is_none() {
-                    let warning = issued::new_stack_warning(&rules, &header.name);
-                    plan.summary.warnings.extend(warning);
-                }
+                (plan.summary.warnings).extend(name_conflict.map(v1::Problem::from));
                 // A rule that was edited or removed meanwhile may have led parts of the plan to
                 // different accounts.
                 if self.credential_rules(header, &run)?.find(&keys) != rules.find(&keys) {
@@ -238,6 +236,24 @@ impl ConfigurationSources<'_> {
             }
             Attempt::Incomplete(retry) => Attempt::Incomplete(retry),
         })
+    }
+
+    /// Fails if a derived name would choose the account of a new stack, before that account is used.
+    /// Returns the conflict instead for a plan that is only displayed.
+    fn check_new_name(
+        &self,
+        job: &Job<'_>,
+        rules: &RuleSet,
+    ) -> Result<Option<Conflict>, SubmitError> {
+        if job.base.is_some() {
+            return Ok(None);
+        }
+        let header = &job.received.header;
+        let is_displayed = (header.configuration.as_ref()).is_some_and(|it| it.is_discarded);
+        match (self.replica).read(|state| issued::derived_name_conflict(state, rules, header)) {
+            Some(conflict) if !is_displayed => Err(SubmitError::Unaccepted(vec![conflict])),
+            conflict => Ok(conflict),
+        }
     }
 
     /// Returns the namespace's credential rules, or no rules if they do not concern `run`.

@@ -71,6 +71,9 @@ pub(crate) struct RunRecord {
     /// The files that the preview's data sources wrote, unless they stay on the host that planned.
     #[prost(message, repeated, tag = "42")]
     pub(crate) preview_files: Vec<RecordedFile>,
+    /// Whether the preview had `apply` tokens.
+    #[prost(bool, tag = "70")]
+    pub(crate) has_apply_role: bool,
 }
 
 impl Record {
@@ -124,6 +127,9 @@ impl Record {
             seed: reviewed.map_or_else(rand::random, Self::seed).to_vec(),
             trusts_observations: reviewed.map_or(trusts, |it| it.run.trusts_observations),
             is_directory_lost,
+            has_apply_role: (request.sandbox.run_credentials())
+                .and_then(|run| run.issued.as_ref())
+                .is_some_and(|issued| issued.is_for_changes),
             ..RunRecord::default()
         };
         let mut plan = anneal_plan_summary::Record::new(base(request));

@@ -10,6 +10,7 @@ mod generation;
 mod import;
 mod incremental;
 mod late;
+mod plan_role;
 mod planned_outputs;
 mod push;
 mod recording;
@@ -63,7 +64,7 @@ use crate::remote_state::{FileSecrets, SourceStacks};
 use crate::state_file::{self, ImportedState};
 use crate::stored::{self, Stored};
 use crate::{
-    actions, archives, deposed, document, load, lost_creates, missing_objects, namespace, outputs,
+    actions, archives, deposed, document, load, lost_creates, namespace, other_accounts, outputs,
     pin, relocation, resources, shared_objects, state_import, tokens, type_changes,
     unfinished_imports, unfinished_updates,
 };
@@ -218,6 +219,7 @@ impl Run<'_> {
             home: (self.request.sandbox.run_credentials())
                 .and_then(|run| run.home.to_str().zip(run.shown_home.to_str())),
             reviewed: earlier.map_or(progress, |it| &it.run.data_sources),
+            substitutes: None,
             results: RefCell::default(),
             needs_second_read: Cell::default(),
         };
@@ -270,6 +272,7 @@ impl Run<'_> {
         }
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
         tokens::check_stores(&plan)?;
+        other_accounts::check(&plan, imported.is_some())?;
         if self.import.is_none() && !is_push {
             diagnostics.extend(unfinished_updates::keep(&mut plan, stored, &state));
         }
@@ -307,7 +310,6 @@ impl Run<'_> {
         diagnostics.extend(abandoned.iter().cloned().map(Diagnostic::warning));
         diagnostics.extend(shared_objects::spare(&mut plan, self.configuration.destroy));
         diagnostics.extend(type_changes::warn(&plan));
-        diagnostics.extend(missing_objects::in_other_accounts(&plan).into_values());
         if self.directory.copies().is_some() {
             diagnostics.extend(pin::warn_about_programs(&loaded.config, &plan));
             diagnostics.extend(self.check_orphans(&loaded.config, &plan)?);
@@ -323,6 +325,14 @@ impl Run<'_> {
         file_secrets.add_program_results(&plan, self.request.sandbox);
         record.run.files = host.digests();
         let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
+        let repetition = plan_role::Repetition {
+            session: &session,
+            recorder: &recorder,
+            options: &options,
+            state: &state,
+            record: &record,
+        };
+        diagnostics.extend(self.check_plan_role(&repetition, &plan, changes.as_ref())?);
         let late = (changes.as_mut())
             .and_then(|it| self.store_late(&session, &plan, &record, &ephemeral, it));
         let sources_note = changes.as_mut().and_then(|changes| {

@@ -28,6 +28,7 @@ use crate::context::Context;
 use crate::options::{ChangeOptions, TerraformOptions};
 use crate::plan::UnusedState;
 use crate::plan::file::SavedPlan;
+use crate::roots_file;
 use crate::select::configuration::{self, find_stack};
 use crate::select::{mistakes, paths};
 use crate::session::Session;
@@ -143,7 +144,12 @@ impl Change {
         } else {
             ReturnedFiles::default()
         };
-        let identity = prepared.stack;
+        let mut identity = prepared.stack;
+        // An existing stack is found by its identity, so a broken file stops only a new stack.
+        let mut naming_refusal = None;
+        if ctx.has_endpoints() && args.stack.is_none() {
+            naming_refusal = roots_file::name_new_stack(ctx, &mut identity).err();
+        }
         let (mut location, is_compatible) = (prepared.state_location, ctx.compatible.is_some());
         location.lock_timeout = flags.lock_timeout;
         let origin = Origin::new(
@@ -160,7 +166,7 @@ impl Change {
             .map_err(|refusal| elsewhere.clone().map_or(refusal, configuration::refused));
         let creation_refusal = match lasting_state {
             Err(refusal) if !ctx.local_state.exists() => return Err(refusal),
-            result => result.err(),
+            result => result.err().or(naming_refusal),
         };
         let choice = match args.stack.clone() {
             None => Choice::ByIdentity,
@@ -271,6 +277,8 @@ impl Change {
         checkout.check(ctx, &found, self.requires_applied_commit)?;
         let settings = header.configuration.get_or_insert_default();
         settings.identity = found.identity;
+        settings.has_derived_name =
+            !found.exists && self.choice.name().is_none() && self.identity.has_derived_name();
         let is_move = matches!(self.choice, Choice::Move(_));
         settings.moves_identity = is_move || found.gains_repository;
         // A stack that already publishes its state follows changes of the backend's settings.

@@ -10,9 +10,9 @@ use anneal_tf_syntax::printable;
 
 use super::Candidate;
 use super::assign::{Conflict, Home, assign};
-use super::file::FILE_NAME;
 use super::survey::{Survey, Surveyed};
 use super::walk::Tree;
+use crate::roots_file::FILE_NAME;
 
 #[derive(Default)]
 pub(super) struct Existing {

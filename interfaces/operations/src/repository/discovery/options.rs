@@ -10,11 +10,11 @@ use anneal_tf_workdir::identity::data_dir;
 use anneal_tf_workdir::run::VariableOption;
 
 use super::Candidate;
-use super::file::FILE_NAME;
 use super::survey::Survey;
 use crate::context::Context;
 use crate::options::{ChangeOptions, CredentialOptions, TerraformOptions, parse_key_value};
 use crate::repository::{Options, Root};
+use crate::roots_file::FILE_NAME;
 
 /// Refuses the options that cannot be right for more than one root. Returns the data directory.
 pub(super) fn check(ctx: &Context<'_>, options: &Options) -> Outcome<PathBuf> {

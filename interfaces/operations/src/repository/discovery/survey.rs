@@ -11,9 +11,8 @@ use anneal_tf_workdir::run::{self, RootModule, VariableOption};
 use anneal_tf_workdir::tree::{Content, Listing, is_generated_by_terragrunt};
 
 use super::assign::{Claimant, Home};
-use super::file::RootsFile;
-use super::paths::Paths;
 use crate::context::Context;
+use crate::roots_file::{Paths, RootsFile};
 use crate::select::configuration::invocation;
 
 const INCOMPLETE: &str = "the backend's settings are incomplete\n  run `anneal init` in the root's \

@@ -94,6 +94,7 @@ impl StackIdentity {
         let tags = [self.tag(), self.written_tag(), self.source_tag()].into_iter();
         let tags = tags.chain(self.recorded_tags().cloned());
         let names = self.names.iter().chain([&self.legacy_name]);
+        let names = names.chain(&self.declared_name);
         [
             ListStacksRequest {
                 tags_any: tags.chain(self.backend_tag()).collect(),
@@ -181,9 +182,12 @@ impl StackIdentity {
         }
         self.check_initialized(stacks)?;
         let is_free = |name: &&String| stacks.iter().all(|stack| stack.name != **name);
-        let mut free = self.names.iter().filter(is_free);
+        let mut free = self.new_names().iter().filter(is_free);
         let name = free.next().ok_or_else(|| Refusal {
-            message: format!("other stacks have the names {}", self.names.join(", ")),
+            message: format!(
+                "other stacks have the names {}",
+                self.new_names().join(", ")
+            ),
             hint: "choose a name with --stack NAME".into(),
         })?;
         let mut related = Vec::from_iter(stacks.iter().filter_map(|stack| self.relate(stack)));
@@ -238,7 +242,7 @@ impl StackIdentity {
     /// Fails if the user may mean another stack than `holder`, the stack that has this identity.
     fn check_unambiguous(&self, stacks: &[Stack], holder: &Stack) -> Result<(), Refusal> {
         // The first stack of a remote backend has the identity even if `--stack` named the stack.
-        let was_named = !self.names.contains(&holder.name) && holder.name != self.legacy_name;
+        let was_named = !self.names.contains(&holder.name) && !self.is_default_name(&holder.name);
         let sibling = stacks
             .iter()
             .find(|stack| was_named && self.is_named(stack));
@@ -358,7 +362,7 @@ impl StackIdentity {
     }
 
     fn is_default_name(&self, name: &str) -> bool {
-        name == self.default_name() || name == self.legacy_name
+        name == self.default_name() || name == self.names[0] || name == self.legacy_name
     }
 
     fn is_named(&self, stack: &Stack) -> bool {

@@ -293,6 +293,12 @@ impl Api {
             .map_err(|error| Status::internal(format!("cannot read the plan's inputs: {error}")))?;
         for read in &mut inputs.reads {
             read.reads_secrets = has_role(&header, Role::Operator, &read.namespace);
+            // The plan has the stack's own copies of these secrets, whatever the source has by now.
+            if !read.reads_secrets && header.keeps_secrets_of.contains(&read.namespace) {
+                for output in read.outputs.iter_mut().filter(|it| it.sensitive) {
+                    output.is_unneeded = true;
+                }
+            }
         }
         let mut plan = plan::collect(redactor.plan(items));
         // Whoever may view this namespace can read the review.
