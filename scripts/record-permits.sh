@@ -96,7 +96,7 @@ permitted() { # unused permits of a submission without a plan, and of a drift re
   pause_and_unblock submitted
 
   { echo resources:; command_resource repaired data 1 ''; } | template repaired
-  ok apply repaired.yaml --yes --wait=60s
+  ok apply repaired.yaml --yes --wait=60s --drift heal
   ok stack pause repaired
   rm "$world"/repaired-data.*
   may_fail stack check repaired

@@ -306,7 +306,7 @@ async fn interrupted_create_is_accepted_or_updated_if_present() {
 
     // Exit code 2 from the `read` script means neither "exists" nor "absent", so the probe must
     // fail.
-    let broken = values(json!({"create": "true", "read": "exit 2"}));
+    let broken = values(json!({"create": "true", "read": "exit 2", "read_needs_create": true}));
     let request = ReadRequest {
         type_name: COMMAND,
         prior: prior(&state),

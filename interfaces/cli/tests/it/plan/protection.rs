@@ -50,7 +50,7 @@ fn advice_for_a_protected_stack_lifts_the_protection() {
     let applied = project.run("apply --stack shop --protect=false --drift report --yes", 0);
     let options = [
         "option protect: true → false",
-        "option drift: heal → report",
+        "option drift: repair → report",
     ];
     assert_contains(&applied.stdout, &options);
     project.run("destroy shop.yaml --yes", 0);

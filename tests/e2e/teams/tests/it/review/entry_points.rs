@@ -123,6 +123,7 @@ const PORT: &str = r#"heat_template_version: 2021-04-16
 resources:
   port:
     type: Anneal::Command
+    drift: heal
     properties:
       create: 'echo >> DIR/ports; touch DIR/port; echo "{\"id\": \"p$(wc -l < DIR/ports)\"}"'
       read: [test, -e, DIR/port]
