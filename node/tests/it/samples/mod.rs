@@ -4,6 +4,7 @@
 mod access;
 mod call_states;
 mod check_pauses;
+mod chosen_heal;
 pub(crate) mod commands;
 mod consent;
 mod edges;
