@@ -1,9 +1,10 @@
 //! The policy of a namespace, and its checks.
 
-use anneal_proto::v1::NamespacePolicy;
 use anneal_proto::v1::namespace_policy::AllowList;
 pub use anneal_proto::v1::namespace_policy::Approval;
+use anneal_proto::v1::{NamespacePolicy, SubmitHeader};
 use anneal_statemachine::StateMachine;
+use anneal_statemachine::access::Role;
 use anneal_statemachine::id::{StackId, Text};
 use anneal_statemachine::record::RecordKind;
 use prost::Message;
@@ -140,6 +141,15 @@ impl Policy {
             deny_host_access: rules.deny_host_access,
             is_implicit: false,
         }
+    }
+
+    /// Returns whether the caller of `header` can have any change applied without an approval.
+    pub fn lets_apply_alone(&self, header: &SubmitHeader) -> bool {
+        self.approval == Approval::None
+            && header.grants.iter().any(|grant| {
+                Role::from_name(&grant.role) >= Some(Role::Operator)
+                    && (grant.namespace.as_ref()).is_none_or(|it| *it == header.namespace)
+            })
     }
 
     /// Returns whether any rules apply, even those that stand in for a missing policy.

@@ -6,7 +6,7 @@
 
 use anneal_issuer::Phase;
 use anneal_planner::{ConfigurationRequest, Purpose};
-use anneal_policy::Approval;
+use anneal_policy::Policy;
 use anneal_proto::v1;
 use prost::Message as _;
 
@@ -14,30 +14,40 @@ use crate::record::RunRecord;
 
 /// Returns the phase of the tokens that `request` is planned with, if it gets any.
 pub(crate) fn of(request: &ConfigurationRequest<'_>) -> Phase {
-    decide(request.header, request.purpose, request.policy.approval)
+    decide(request.header, request.purpose, request.policy)
 }
 
-fn decide(header: &v1::SubmitHeader, purpose: Purpose<'_>, approval: Approval) -> Phase {
-    // The API sets `is_for_viewers` for a caller who may only plan, and for each plan of a review.
-    if approval != Approval::None || header.is_for_viewers {
-        return Phase::Plan;
-    }
+fn decide(header: &v1::SubmitHeader, purpose: Purpose<'_>, policy: &Policy) -> Phase {
     let is_direct = match purpose {
-        // The API has cleared the field for a caller who may not apply.
-        Purpose::Preview => (header.configuration.as_ref()).is_some_and(|it| it.is_part_of_apply),
-        // An apply must see what its preview has seen. Only an operator can submit a record.
+        // The leader evaluates the checks of an applied review, for viewers, as part of that apply.
+        Purpose::Preview => (header.configuration.as_ref()).is_some_and(|it| {
+            it.is_part_of_apply && !(it.evaluates_checks && header.is_for_viewers)
+        }),
+        // An apply must see what its preview has seen, so a saved plan and a review keep their role.
         Purpose::Apply { record } => RunRecord::decode(record).is_ok_and(|it| it.has_apply_role),
     };
-    if is_direct { Phase::Apply } else { Phase::Plan }
+    // A client controls the flag and the record, but not its roles.
+    if is_direct && policy.lets_apply_alone(header) {
+        Phase::Apply
+    } else {
+        Phase::Plan
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use anneal_policy::Approval;
 
-    fn header(is_part_of_apply: bool, is_for_viewers: bool) -> v1::SubmitHeader {
+    use super::*;
+    use crate::record::Record;
+
+    fn header(role: &str, namespace: &str, is_part_of_apply: bool) -> v1::SubmitHeader {
         v1::SubmitHeader {
-            is_for_viewers,
+            namespace: "web".to_owned(),
+            grants: vec![v1::Grant {
+                role: role.to_owned(),
+                namespace: Some(namespace.to_owned()),
+            }],
             configuration: Some(v1::Configuration {
                 is_part_of_apply,
                 ..Default::default()
@@ -47,24 +57,37 @@ mod tests {
     }
 
     #[test]
-    fn only_a_direct_apply_that_needs_no_approval_has_the_apply_role() {
-        let mut direct = crate::record::Record::default();
-        direct.run.has_apply_role = true;
-        let direct = direct.encode();
-        for purpose in [Purpose::Preview, Purpose::Apply { record: &direct }] {
-            let phase =
-                |is_for_viewers, approval| decide(&header(true, is_for_viewers), purpose, approval);
-            assert_eq!(phase(false, Approval::None), Phase::Apply);
-            assert_eq!(phase(true, Approval::None), Phase::Plan);
-            assert_eq!(phase(false, Approval::Destructive), Phase::Plan);
-            assert_eq!(phase(false, Approval::Always), Phase::Plan);
+    fn only_a_caller_who_may_apply_alone_plans_with_the_apply_role() {
+        let mut record = Record::default();
+        record.run.has_apply_role = true;
+        let record = record.encode();
+        let mut policy = Policy::default();
+        for (role, namespace, approval, expected) in [
+            ("operator", "web", Approval::None, Phase::Apply),
+            ("admin", "web", Approval::None, Phase::Apply),
+            ("planner", "web", Approval::None, Phase::Plan),
+            ("operator", "shop", Approval::None, Phase::Plan),
+            ("admin", "web", Approval::Destructive, Phase::Plan),
+            ("admin", "web", Approval::Always, Phase::Plan),
+        ] {
+            policy.approval = approval;
+            for purpose in [Purpose::Preview, Purpose::Apply { record: &record }] {
+                let phase = decide(&header(role, namespace, true), purpose, &policy);
+                assert_eq!(phase, expected, "{role} in {namespace}, {approval:?}");
+            }
         }
-        let plan = decide(&header(false, false), Purpose::Preview, Approval::None);
-        assert_eq!(plan, Phase::Plan);
-        let saved = Purpose::Apply { record: &[] };
-        assert_eq!(
-            decide(&header(true, false), saved, Approval::None),
-            Phase::Plan
-        );
+    }
+
+    #[test]
+    fn separate_plan_and_its_apply_have_the_plan_role() {
+        let phase = |is_part_of_apply, purpose| {
+            decide(
+                &header("admin", "web", is_part_of_apply),
+                purpose,
+                &Policy::default(),
+            )
+        };
+        assert_eq!(phase(false, Purpose::Preview), Phase::Plan);
+        assert_eq!(phase(true, Purpose::Apply { record: &[] }), Phase::Plan);
     }
 }
