@@ -37,11 +37,10 @@ pub(crate) fn list(
 ) -> Vec<CallerInput> {
     let config = &upload.loaded.config;
     let mut inputs = providers::settings(environment, config);
-    let home = home(environment);
     // Most configurations need no evaluation at all.
-    let may_name_home = upload.may_name_home(home);
+    let may_name_home = upload.may_name_home(home(environment));
     if may_name_home || runs_programs(config) {
-        let finder = Finder::new(upload, home, may_name_home);
+        let finder = Finder::new(environment, upload, may_name_home);
         let cwd = upload.cwd.strip_prefix(upload.layout.upload_top());
         let cwd = cwd.unwrap_or(upload.cwd);
         let workspace = &upload.settings.workspace;

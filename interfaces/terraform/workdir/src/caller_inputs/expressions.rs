@@ -11,7 +11,8 @@ use anneal_tf_plan_io::files::{LocalHost, Phase};
 use anneal_tf_syntax::{Expr, ExprKind};
 use anneal_tf_value::Value;
 
-use super::{Upload, shell};
+use super::{Upload, providers, shell};
+use crate::environment::Environment;
 use crate::path::normalized;
 use crate::scan::{
     Bindings, Coverage, ModuleScope, REPORTED_HOME, REPORTED_TOP, Sites, Visitor, reported,
@@ -30,6 +31,7 @@ pub(super) fn is_program(type_name: &str) -> bool {
 struct Found {
     name: String,
     kind: Kind,
+    provider_pattern: String,
     is_for_provisioner: bool,
 }
 
@@ -44,6 +46,7 @@ struct Files<'a> {
 }
 
 pub(super) struct Finder<'a> {
+    environment: &'a Environment,
     files: Files<'a>,
     /// For the expressions whose values the plan discards. What this host finds does not count.
     unused_files: Files<'a>,
@@ -53,17 +56,22 @@ pub(super) struct Finder<'a> {
 }
 
 impl<'a> Finder<'a> {
-    pub(super) fn new(upload: &Upload<'a>, home: Option<&'a Path>, may_name_home: bool) -> Self {
+    pub(super) fn new(
+        environment: &'a Environment,
+        upload: &Upload<'a>,
+        may_name_home: bool,
+    ) -> Self {
         let root = upload.layout.root;
         let top = upload.layout.upload_top();
         let files = || Files {
             disk: LocalHost::new(root, Phase::Plan),
             top,
             root: root.strip_prefix(top).unwrap_or(root),
-            home,
+            home: super::home(environment),
             found: RefCell::default(),
         };
         Self {
+            environment,
             files: files(),
             unused_files: files(),
             may_name_home,
@@ -76,6 +84,7 @@ impl<'a> Finder<'a> {
         found.map(|found| CallerInput {
             name: found.name,
             kind: found.kind.into(),
+            provider_pattern: found.provider_pattern,
             is_for_provisioner: found.is_for_provisioner,
             ..CallerInput::default()
         })
@@ -114,10 +123,21 @@ impl<'a> Finder<'a> {
             String::from_utf8(content).ok()
         };
         let code = shell::with_scripts(&command, Path::new(&directory), &read);
-        let given = texts(&["environment"]);
+        let mut given = texts(&["environment"]);
         for name in shell::variables(&code) {
             if !given.iter().any(|text| text == name) {
                 (self.files).add(name.to_owned(), Kind::Variable, sites.is_apply_only);
+            }
+        }
+        given.extend(shell::given_names(&code).map(str::to_owned));
+        for tool in shell::programs(&code) {
+            for input in providers::tool_settings(self.environment, tool, &given) {
+                self.files.found.borrow_mut().insert(Found {
+                    kind: input.kind(),
+                    name: input.name,
+                    provider_pattern: input.provider_pattern,
+                    is_for_provisioner: sites.is_apply_only,
+                });
             }
         }
         let is_directory = |inner: &str| self.files.home.is_some_and(|it| it.join(inner).is_dir());
@@ -225,6 +245,7 @@ impl Files<'_> {
             self.found.borrow_mut().insert(Found {
                 name,
                 kind,
+                provider_pattern: String::new(),
                 is_for_provisioner,
             });
         }

@@ -1,6 +1,5 @@
-//! Lists the variables and files from which common providers take an account, a region or a server.
-//!
-//! A schema does not name them, so the table repeats what the providers document.
+//! Lists the variables and files from which common providers and command-line tools take an account,
+//! a region or a server. No schema names them, so the tables repeat what these programs document.
 
 use std::path::Path;
 
@@ -11,10 +10,10 @@ use anneal_tf_syntax::Body;
 
 use crate::environment::Environment;
 
-/// A group of providers that read the same variables.
+/// A group of providers or tools that read the same variables.
 struct Family {
-    /// The starts of the providers' names.
-    providers: &'static [&'static str],
+    /// The starts of the providers' names, or the names of the tools.
+    programs: &'static [&'static str],
     /// Matches the variables that belong together, such as a key and its secret.
     pattern: &'static str,
     settings: &'static [Setting],
@@ -24,7 +23,7 @@ struct Family {
 struct Setting {
     /// The variables, and the files below `~`.
     sources: &'static str,
-    /// The variables that take precedence, and the starts of the names of such arguments.
+    /// The variables that take precedence, and the starts of the names of such arguments or flags.
     overrides: &'static str,
 }
 
@@ -33,12 +32,12 @@ const fn setting(sources: &'static str, overrides: &'static str) -> Setting {
 }
 
 const fn family(
-    providers: &'static [&'static str],
+    programs: &'static [&'static str],
     pattern: &'static str,
     settings: &'static [Setting],
 ) -> Family {
     Family {
-        providers,
+        programs,
         pattern,
         settings,
     }
@@ -157,13 +156,65 @@ const FAMILIES: &[Family] = &[
     ]),
 ];
 
+#[rustfmt::skip]
+const TOOLS: &[Family] = &[
+    family(&["aws"], "AWS_*", &[
+        setting("AWS_ACCESS_KEY_ID AWS_WEB_IDENTITY_TOKEN_FILE", "profile"),
+        setting("AWS_DEFAULT_REGION AWS_REGION", "region"),
+        setting("AWS_ENDPOINT_URL", "endpoint-url"),
+        setting("AWS_PROFILE", "AWS_ACCESS_KEY_ID profile"),
+        setting("~/.aws/config", "AWS_ACCESS_KEY_ID AWS_CONFIG_FILE AWS_WEB_IDENTITY_TOKEN_FILE"),
+        setting(
+            "~/.aws/credentials",
+            "AWS_ACCESS_KEY_ID AWS_SHARED_CREDENTIALS_FILE AWS_WEB_IDENTITY_TOKEN_FILE",
+        ),
+    ]),
+    family(&["docker"], "DOCKER_*", &[setting("DOCKER_HOST", "context host")]),
+    family(&["gcloud"], "GOOGLE_*", &[setting("CLOUDSDK_CORE_PROJECT", "project")]),
+    family(&["helm", "kubectl"], "KUBE*", &[
+        setting("KUBECONFIG", "kube-apiserver kubeconfig server"),
+        // `get-credentials` and `update-kubeconfig` are the clouds' commands that write the file.
+        setting(
+            "~/.kube/config",
+            "KUBECONFIG get-credentials kube-apiserver kubeconfig server update-kubeconfig",
+        ),
+    ]),
+    family(&["openstack"], "OS_*", &[
+        setting("OS_AUTH_URL OS_CLOUD OS_PROJECT_NAME OS_REGION_NAME", "os-"),
+    ]),
+    family(&["vault"], "VAULT_*", &[
+        setting("VAULT_ADDR", "address"),
+        setting("VAULT_NAMESPACE", "namespace"),
+    ]),
+];
+
+/// Returns the settings that a command takes from its machine by running `tool`. `given` has the
+/// variables that the command sets, and the names of its flags.
+pub(super) fn tool_settings(
+    environment: &Environment,
+    tool: &str,
+    given: &[String],
+) -> Vec<CallerInput> {
+    let Some(family) = TOOLS.iter().find(|it| it.programs.contains(&tool)) else {
+        return Vec::new();
+    };
+    let blocks = [given.to_vec()];
+    let settings = family.settings.iter();
+    let settings = settings.filter(|it| it.is_read(environment, &blocks));
+    let sources = settings.flat_map(|it| it.sources.split_whitespace());
+    let sources = sources.filter(|source| !given.iter().any(|name| name == source));
+    sources
+        .flat_map(|source| family.inputs(environment, source))
+        .collect()
+}
+
 /// Returns the settings that the providers of `config` read, because no argument replaces them.
 pub(super) fn settings(environment: &Environment, config: &Config) -> Vec<CallerInput> {
     let mut inputs = Vec::new();
     for provider in config.provider_requirements().into_keys() {
         let is_member = |start: &&str| provider.type_name.starts_with(*start);
         let families = FAMILIES.iter();
-        for family in families.filter(|it| it.providers.iter().any(is_member)) {
+        for family in families.filter(|it| it.programs.iter().any(is_member)) {
             let blocks = arguments_of_blocks(config, &provider);
             let settings = family.settings.iter();
             let settings = settings.filter(|it| it.is_read(environment, &blocks));

@@ -50,10 +50,7 @@ pub(super) fn with_scripts(
     while let Some(text) = texts.get(next).cloned() {
         next += 1;
         let mut directory = directory.to_owned();
-        for simple in text.split([';', '&', '|', '(', ')', '`', '\n']) {
-            let words = simple.split_whitespace();
-            let words = words.map(|word| word.trim_matches(['"', '\'']));
-            let mut words = words.skip_while(|word| is_launcher(word));
+        for mut words in simple_commands(&text) {
             match words.next() {
                 Some("cd") => directory.extend(words.next()),
                 Some(word) => {
@@ -67,6 +64,30 @@ pub(super) fn with_scripts(
         }
     }
     texts.join("\n")
+}
+
+/// Returns the words of each command in `code`, from the name of its program on.
+fn simple_commands(code: &str) -> impl Iterator<Item = impl Iterator<Item = &str>> {
+    let commands = code.split([';', '&', '|', '(', ')', '`', '\n']);
+    commands.map(|command| {
+        let words = command.split_whitespace();
+        let words = words.map(|word| word.trim_matches(['"', '\'']));
+        words.skip_while(|word| is_launcher(word))
+    })
+}
+
+/// Returns the names of the programs that `code` starts.
+pub(super) fn programs(code: &str) -> BTreeSet<&str> {
+    let paths = simple_commands(code).filter_map(|mut words| words.next());
+    paths.filter_map(|path| path.rsplit('/').next()).collect()
+}
+
+/// Returns the variables that `code` sets, its flags without their dashes, and its subcommands that
+/// have a dash in their names.
+pub(super) fn given_names(code: &str) -> impl Iterator<Item = &str> {
+    let words = code.split(|c: char| c.is_whitespace() || "\"';&|()".contains(c));
+    let words = words.filter(|word| word.contains(['-', '=']));
+    words.filter_map(|word| word.trim_start_matches('-').split('=').next())
 }
 
 fn is_launcher(word: &str) -> bool {

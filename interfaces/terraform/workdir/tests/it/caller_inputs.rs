@@ -87,6 +87,18 @@ fn variables_and_home_files_of_programs_are_listed() {
             "~/.ssh/key",
         ),
         (provisioner(script), "RELEASE"),
+        (
+            provisioner(r#"command = "kubectl get pods""#),
+            "~/.kube/config",
+        ),
+        (
+            provisioner(r#"command = "kubectl --kubeconfig=a get pods""#),
+            "",
+        ),
+        (
+            provisioner(r#"command = "KUBECONFIG=a helm list; echo aws""#),
+            "",
+        ),
         (in_local, "RELEASE"),
         (external.to_owned(), "RELEASE"),
         (provisioner(r#"command = "ls $HOME/.ssh $PATH $UNSET""#), ""),
