@@ -132,7 +132,9 @@ impl PlanRequest {
         self.warn_about_local_state(ctx, &*session).await;
         self.check_last_apply(ctx, &*session).await?;
         if let Some((file, choice)) = &self.link {
-            match template_link::to_submit(ctx, &*session, self.stack(), file, choice).await {
+            let stack = &self.submission.stack;
+            let conflicts = &mut self.conflicts;
+            match template_link::to_submit(ctx, &*session, stack, file, choice, conflicts).await {
                 Ok(link) => self.options.template_link = link,
                 Err(failure) => {
                     session.close().await;

@@ -20,7 +20,7 @@ use anneal_tf_syntax::printable;
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, mkdirat, openat, renameat, statat, unlinkat};
 use rustix::io::Errno;
 
-pub use self::history::{Ancestry, ancestry};
+pub use self::history::{Ancestry, SharedCommits, ancestry, are_unrelated, shared_commits};
 use crate::environment::Environment;
 use crate::identity::repository_root;
 use crate::path::normalized;

@@ -148,6 +148,10 @@ fn mark_as_apply(request: &mut ConfigurationRequest, execution: Execution) {
 /// Fails if `change` must not be planned, now that it is known whether its stack exists. Returns
 /// `false` if a compatible command has nothing to destroy.
 fn has_work(ctx: &Context<'_>, change: &Change) -> Outcome<bool> {
+    // No question follows a destroy that finds no stack.
+    if !change.stack_exists && destroys_stack(&change.request) {
+        conflicts::refuse(&change.conflicts)?;
+    }
     if compatible::has_nothing_to_destroy(ctx, change)? {
         return Ok(false);
     }

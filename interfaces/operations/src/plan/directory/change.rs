@@ -1,6 +1,7 @@
 //! Builds the request to plan or apply a directory of `.tf` files, and finds the stack that belongs
 //! to the directory.
 
+mod former_remote;
 mod start;
 
 use std::path::Path;
@@ -325,6 +326,7 @@ impl Change {
         self.other_names = found.other_names;
         self.origin.cluster_id = crate::plan::cluster_id(session).await?;
         self.consult_record(ctx, client).await?;
+        self.consult_history(ctx, client).await?;
         self.consult_backend(ctx, Some(client)).await?;
         if let Some(stack) = self.related.as_ref().filter(|stack| !stack.is_recorded)
             && !self.is_start_decided

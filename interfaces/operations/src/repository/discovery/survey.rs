@@ -217,6 +217,16 @@ impl Survey<'_> {
         Ok(has_backend)
     }
 
+    /// Returns whether the module in `path` would select `stack` if it had the stack's Git remote.
+    pub(super) fn could_select(&self, path: &Path, stack: &Surveyed) -> bool {
+        let files = self.variable_files(path, stack).unwrap_or_default();
+        let found = self.probe(path, |module| {
+            module.identify(&stack.recorded.workspace, &files)
+        });
+        let identity = found.flatten();
+        identity.is_ok_and(|it| it.depends_on_remote() && it.has_backend_of(&stack.stack))
+    }
+
     fn variable_files(&self, path: &Path, stack: &Surveyed) -> Outcome<Vec<String>> {
         let settings = self.file.settings(path, &stack.recorded.workspace)?;
         let files = settings.variable_files.map(|files| files.value);

@@ -3,6 +3,7 @@
 //! `anneal_tf_workdir` reads the directory.
 
 mod environment;
+pub(crate) mod former_remote;
 mod stack;
 
 use std::path::Path;

@@ -84,6 +84,11 @@ pub fn is_link_tag(tag: &str) -> bool {
     LinkTag::of(tag).is_some_and(|kind| kind != LinkTag::Imported)
 }
 
+/// Returns whether only `--stack` selects `stack`.
+pub fn is_named_stack(stack: &Stack) -> bool {
+    identity_of(stack).is_some_and(|tag| tag.contains(NAMED))
+}
+
 impl StackIdentity {
     /// Returns the requests that list every stack that [`Self::select`] needs.
     pub fn queries(&self, namespace: &str, choice: &Choice) -> [ListStacksRequest; 2] {
