@@ -87,16 +87,16 @@ fn no_kind_of_change_brings_a_forbidden_type_back() {
     for line in [
         "up app -f file.yaml",
         "stack patch app -f patch.yaml",
-        "stack rollback app --to 1",
+        "stack rollback app --to 1 --yes",
         "stack rollback app --to 1 --preview",
         "stack adopt copy -f export.json",
-        &format!("stack snapshot restore app {snapshot}"),
+        &format!("stack snapshot restore app {snapshot} --yes"),
     ] {
         assert_forbidden(&project, line, "types");
     }
     assert!(!project.path("../page").exists());
     run(&project, "namespace set default --allow-type Anneal::File");
-    run(&project, "stack rollback app --to 1 --wait");
+    run(&project, "stack rollback app --to 1 --yes --wait");
     assert_eq!(project.read("../page"), "a");
 }
 
