@@ -40,6 +40,8 @@ conflict_codes! {
     OrphanedFile = "orphaned_file",
     /// The stack of this name belongs to a template in another repository.
     OtherRepository = "other_repository",
+    /// No namespace is named, but this directory applied the stack in another than the default.
+    OtherNamespace = "other_namespace",
     /// The root has no stack, but its history contains the commit from which another stack was applied.
     RemoteChanged = "remote_changed",
     /// The name of a new stack decides between credential rules, but nobody has chosen that name.
