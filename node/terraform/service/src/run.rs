@@ -238,6 +238,7 @@ impl Run<'_> {
         let is_push = self.configuration.pushes_state();
         let mut options = self.options(&session, &record)?;
         options.variables = loaded.inputs;
+        options.lost_creates = lost_creates::tainted(&state, stored);
         options.stored_providers = stored.undeclared_providers(&state, context);
         if !(is_push || options.refresh_only) {
             let has_plugin = |provider: &ProviderAddress| session.programs.contains_key(provider);

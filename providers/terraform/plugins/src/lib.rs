@@ -78,5 +78,5 @@ pub use refreshed::RefreshedState;
 pub use resource::{arn_account, probe_may_create};
 pub use schema_cache::{FetchSchemasError, SchemaCache, SchemaKind};
 pub use session::TERRAFORM_VERSION;
-pub use stored::has_unfinished_update;
+pub use stored::{has_unfinished_update, is_tainted_by_lost_create};
 pub use supervisor::{Lifetime, StartError, StartProblem, is_call_running};
