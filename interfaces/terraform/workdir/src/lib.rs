@@ -9,6 +9,7 @@ pub mod backend;
 pub mod caller_inputs;
 pub mod checkout;
 mod console;
+mod encryption;
 pub mod environment;
 pub mod identity;
 mod inputs;

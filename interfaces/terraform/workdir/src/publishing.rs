@@ -5,6 +5,7 @@ use std::ffi::OsStr;
 use anneal_proto::v1::{Publishing, publishing::Mode};
 
 use crate::backend::StateLocation;
+use crate::encryption;
 use crate::environment::Environment;
 
 /// Parses the value of `--publish-state`.
@@ -32,8 +33,10 @@ pub fn request(
     mode: Mode,
 ) -> Result<Publishing, String> {
     let encode = || {
-        if environment.setting("TF_ENCRYPTION").is_some() {
-            return Err("TF_ENCRYPTION is set, and Anneal would write plain text".to_owned());
+        if encryption::encrypts_state(environment) {
+            return Err(
+                "TF_ENCRYPTION asks for encryption, and Anneal would write plain text".to_owned(),
+            );
         }
         let environment = anneal_tf_backend::Environment::of_command(environment.variables());
         let backend = location

@@ -165,14 +165,14 @@ impl Run<'_> {
         let host = self.host(record.run.time);
         let loaded = load::load(root, &self.files, self.configuration, &host, diagnostics);
         let loaded = loaded.ok_or_else(Diagnostics::new)?;
-        diagnostics.extend(self.check_encryption(&loaded.config)?);
+        self.check_encryption(&loaded.config)?;
         let lock_file = read_lock_file(&self.files, root).ok();
         record.plan.inputs = record::digest_inputs(self.request, &loaded, lock_file.as_deref());
         if let Some(expected) = expected {
             let checked = record.plan.check_inputs(&expected.plan);
             checked.map_err(SubmitError::from)?;
         }
-        let encrypts = loaded.config.root().module.encryption.is_some();
+        let encrypts = self.encrypts_state(&loaded.config);
         let mut publishing = Publishing::of(self.request, self.configuration, encrypts)?;
         let ephemeral = late::ephemeral_variables(&loaded);
         record.set_ephemeral_variables(&ephemeral, reviewed)?;

@@ -110,7 +110,7 @@ pub(crate) struct Recover {
 #[derive(Debug, Args)]
 struct EncryptionKeyArgs {
     /// File containing the cluster's encryption key, as for `anneal serve`. Takes precedence over
-    /// ANNEAL_ENCRYPTION_KEY
+    /// ANNEAL_ENCRYPTION_KEY_FILE, ANNEAL_ENCRYPTION_KEY_COMMAND and ANNEAL_ENCRYPTION_KEY
     #[arg(long, value_name = "FILE", conflicts_with = "encryption_key_command")]
     encryption_key_file: Option<PathBuf>,
 
@@ -269,7 +269,7 @@ impl EncryptionKeyArgs {
     fn source(self) -> Option<KeySource> {
         let file = self.encryption_key_file.map(KeySource::File);
         let command = self.encryption_key_command.map(KeySource::Command);
-        file.or(command).or_else(encryption_key::from_env)
+        file.or(command).or_else(encryption_key::of_member_from_env)
     }
 }
 

@@ -156,10 +156,8 @@ pub(super) fn restore_backup(recording: &mut Recording, objects: &ObjectDirector
     fs::remove_dir_all(recording.home.join("data")).expect("the data directory");
     let offline = Anneal::in_dir(&recording.home).with_variables(recording.variables.clone());
     let restore = "cluster restore backup --data-dir data --keep-tokens";
-    ok(
-        &offline,
-        &format!("{restore} --encryption-key-file root/key"),
-    );
+    // The key comes from ANNEAL_ENCRYPTION_KEY_FILE.
+    ok(&offline, restore);
     let anneal = recording.start_in_sources();
     ok(&anneal, "cluster resume --yes");
 
