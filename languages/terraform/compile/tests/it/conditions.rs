@@ -104,7 +104,7 @@ fn data_source_is_inlined_only_if_the_plan_decides_its_conditions() {
         let child = format!(
             r#"
             data "local_file" "licence" {{
-              filename = "licence"
+              filename = "f"
               lifecycle {{
                 {kind} {{
                   condition     = {condition}
