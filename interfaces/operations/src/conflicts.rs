@@ -63,6 +63,12 @@ pub(crate) fn present(
     Ok(conflicts.into_iter().map(|it| it.code).collect())
 }
 
+/// Returns whether the plan with `summary` has a conflict. No answer about its stack may be recorded
+/// before the user has seen that conflict.
+pub(crate) fn are_in(summary: &v1::PreviewSummary) -> bool {
+    summary.warnings.iter().any(v1::Problem::is_conflict)
+}
+
 /// Returns the `warnings` of a plan that neither [`present`] nor [`refuse`] will report.
 pub(crate) fn other_warnings(warnings: &[v1::Problem]) -> Vec<v1::Problem> {
     let others = warnings.iter().filter(|it| !it.is_conflict());

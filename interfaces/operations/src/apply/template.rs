@@ -64,7 +64,7 @@ impl Attempt for TemplateAttempt<'_> {
         conflicts::require_person(driver.ctx, driver.execution, &request.conflicts)?;
         // An invalid request must fail before any answer is recorded.
         let plan = request.compute(driver.ctx, driver.session).await?;
-        if !*has_answers {
+        if !*has_answers && !conflicts::are_in(&plan.summary) {
             let intent = Intent {
                 destroys: request.destroys_stack(),
                 source: Source::Template {
@@ -103,7 +103,7 @@ pub(super) async fn review(
     let (ctx, session, stack) = (driver.ctx, driver.session, request.stack());
     let warnings = &plan.summary.warnings;
     request.warn(ctx, &conflicts::other_warnings(warnings));
-    if !plan.has_changes() && !warnings.iter().any(v1::Problem::is_conflict) {
+    if !plan.has_changes() && !conflicts::are_in(&plan.summary) {
         request.record_place(ctx);
         request.link_unchanged(ctx, session, &plan).await?;
         if ctx.is_json() {

@@ -135,7 +135,7 @@ impl<'a> Applier<'a> {
     ) -> Outcome {
         let ctx = self.driver.ctx;
         let warnings = &plan.summary.warnings;
-        if !warnings.iter().any(|warning| warning.is_conflict()) {
+        if !conflicts::are_in(&plan.summary) {
             diagnostics::require_applicable(ctx, plan)?;
         }
         self.files.write(ctx, request, plan.files.clone())?;

@@ -218,7 +218,7 @@ impl Attempt for DirectoryAttempt<'_, '_> {
             Err(error) => return Err(diagnostics::rejection(ctx, error)),
         };
         change.add_conflicts(&mut plan);
-        if !*has_answers {
+        if !*has_answers && !conflicts::are_in(&plan.summary) {
             match applier.ask_about_holds(&change.request, &plan).await? {
                 Asked::Unchanged => {}
                 Asked::Deleted if destroys_stack(&change.request) => {
@@ -263,7 +263,7 @@ impl Attempt for StoredAttempt<'_, '_> {
             has_answers,
         } = self;
         let plan = running::plan(applier.driver.ctx, applier.driver.session, request).await?;
-        if !*has_answers {
+        if !*has_answers && !conflicts::are_in(&plan.summary) {
             match applier.ask_about_holds(request, &plan).await? {
                 Asked::Unchanged => {}
                 Asked::Deleted if destroys_stack(request) => return Ok(Ok(None)),
