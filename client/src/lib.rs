@@ -60,6 +60,7 @@ mod flow;
 mod follow;
 mod issued_credentials;
 mod issuer;
+mod listener;
 mod name;
 mod namespaces;
 mod pages;
