@@ -55,6 +55,7 @@ with anneal.flow("retried") as flow:
     result = flaky()
 assert flow.wait()[result] == 7
 END
+  ok namespace set flows --host-access allow
   "$anneal" token create worker --role operator --namespace flows --expires never >worker.token 2>/dev/null
   ANNEAL_NAMESPACE=flows PYTHONPATH=$repository/python/src as worker "$python" -B flow.py 2>>log
 }

@@ -95,7 +95,7 @@ local_state() {
 
 record_repository() {
   begin_directory repository
-  for name in author reviewer; do "$anneal" token create $name --role operator --namespace default --expires never >$name.token 2>/dev/null; done
+  for name in author reviewer; do "$anneal" token create $name --role operator --expires never >$name.token 2>/dev/null; done
   for history in issuer roots standing_read local_state; do echo "$history" >&2; $history; stop; serve; done
   stop
   build_future_clock; LD_PRELOAD=$root/future.so serve

@@ -131,6 +131,10 @@ fn assert_pending_review_keeps_its_key(anneal: &Anneal, objects: &ObjectDirector
     };
     assert_eq!(count_replaced(), 1);
     let request = "plan pending --request-review --review-key pr-2";
+    // The recorded token is limited to a namespace without a policy. A token of the same name has
+    // the same identity, whereas a new policy would make the recorded review stale.
+    let token = ok(anneal, "token create author --role operator").out;
+    fs::write(source("author.token"), token).expect("a token file");
     ok(anneal, &format!("{request} --token-file ../author.token"));
     assert_eq!(count_replaced(), 2);
 

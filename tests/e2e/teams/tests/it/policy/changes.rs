@@ -27,13 +27,16 @@ fn served() -> Project {
 }
 
 #[test]
-fn token_for_a_namespace_without_a_policy_causes_a_warning() {
+fn new_token_explains_a_missing_policy() {
     let project = served();
-    let warns = |flags: &str| run(&project, &format!("token create {flags}")).contains("warning");
-    assert!(warns("--role operator --namespace web"));
+    let create = |flags: &str| run(&project, &format!("token create {flags}"));
+    let team = "--role operator --namespace web";
+    assert_contains(&create(team), "anneal namespace set web");
+    assert_contains(&create("--role operator"), "warning");
     run(&project, "namespace set web --preset restricted");
-    assert!(warns("--role operator --namespace wbe") && warns("--role operator"));
-    assert!(!warns("--role operator --namespace web") && !warns("--role viewer"));
+    for flags in [team, "--role viewer"] {
+        assert!(!create(flags).contains("no policy"), "{flags}");
+    }
 }
 
 #[test]
