@@ -210,7 +210,7 @@ def test_token_is_not_sent_to_another_users_listener(monkeypatch: pytest.MonkeyP
         with listener.accept()[0] as connection:
             return connection.recv(1)
 
-    with listener, contextlib.closing(anneal.Cluster([address], token="anneal_a_b")) as cluster:  # noqa: S106 - not a real token
+    with listener, contextlib.closing(anneal.Cluster([address], token="anneal_a_b")) as cluster:
         with pytest.raises(anneal.ClusterError, match="ANNEAL_MEMBER_USER=65533"):
             cluster.call(STATUS, api.MembersRequest())
         assert first_byte() == b""
