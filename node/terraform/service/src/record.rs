@@ -65,6 +65,9 @@ pub(crate) struct RunRecord {
     /// The digest of Terraform's state that the stack's first publication will overwrite.
     #[prost(string, optional, tag = "40")]
     pub(crate) overwritten: Option<String>,
+    /// Whether a new stack was offered a backend, but does not publish there.
+    #[prost(bool, tag = "43")]
+    pub(crate) declines_publishing: bool,
     /// The digest of the files that the preview's programs wrote. Empty if there are none.
     #[prost(string, tag = "41")]
     pub(crate) written_files: String,

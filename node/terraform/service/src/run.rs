@@ -173,7 +173,10 @@ impl Run<'_> {
             checked.map_err(SubmitError::from)?;
         }
         let encrypts = self.encrypts_state(&loaded.config);
-        let mut publishing = Publishing::of(self.request, self.configuration, encrypts)?;
+        let declined = earlier.map(|it| it.run.declines_publishing);
+        let mut publishing = Publishing::of(self.request, self.configuration, encrypts, declined)?;
+        record.run.declines_publishing = publishing.is_declined;
+        diagnostics.extend(publishing.warning.take());
         let ephemeral = late::ephemeral_variables(&loaded);
         record.set_ephemeral_variables(&ephemeral, reviewed)?;
 
@@ -430,7 +433,7 @@ impl Run<'_> {
             notes.extend(gone.map(|(id, name)| deposed::gone_note(&plan, id, &name)));
             notes.extend(sources_note.clone());
             notes.extend(publishing.note());
-            notes.extend(publishing.lifetime_note(self.request, self.configuration));
+            notes.extend(publishing.lifetime_note(self.configuration));
             let observed_ms = self.request.stack.and_then(|it| it.observed_ms);
             let observed_ms = observed_ms.filter(|_| record.run.trusts_observations);
             notes.extend(

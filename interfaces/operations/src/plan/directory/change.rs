@@ -2,6 +2,7 @@
 //! to the directory.
 
 mod former_remote;
+mod publication;
 mod start;
 
 use std::path::Path;
@@ -55,6 +56,8 @@ pub struct Change {
     other_state: Option<UnusedState>,
     /// Whether a state is imported, or the user passed `--start-empty`.
     is_start_decided: bool,
+    /// Whether the request's publishing is the default of a new stack, and not the user's choice.
+    publishes_by_default: bool,
     start: Start,
     requires_applied_commit: bool,
     pub origin: Origin,
@@ -213,6 +216,7 @@ impl Change {
                 .clone()
                 .or(prepared.terraform_state.map(UnusedState::other)),
             is_start_decided,
+            publishes_by_default: false,
             start: Start {
                 elsewhere,
                 local_state,
@@ -282,24 +286,7 @@ impl Change {
             !found.exists && self.choice.name().is_none() && self.identity.has_derived_name();
         let is_move = matches!(self.choice, Choice::Move(_));
         settings.moves_identity = is_move || found.gains_repository;
-        // A stack that already publishes its state follows changes of the backend's settings.
-        let (location, stack) = (
-            &self.origin.location,
-            StackName::within(&header.namespace, &found.name),
-        );
-        if settings.publishing.is_none()
-            && found.exists
-            && location.is_remote()
-            && (find_stack(client, &stack).await?).is_some_and(|stack| stack.publication.is_some())
-        {
-            let request =
-                publishing::request(ctx.environment, location, v1::publishing::Mode::Unspecified);
-            settings.publishing = Some(request.map_err(Failure::new)?);
-        }
         let is_adopted = is_applicable && !settings.destroy;
-        if is_adopted && settings.publishing.is_none() && settings.state_edits.is_empty() {
-            publishing::check_unread(ctx.environment, &settings.backend).map_err(Failure::new)?;
-        }
         let links = found.gains_identity && (!found.exists || is_move || is_adopted);
         if links && found.exists {
             ctx.note(&format!(
@@ -327,7 +314,11 @@ impl Change {
         self.origin.cluster_id = crate::plan::cluster_id(session).await?;
         self.consult_record(ctx, client).await?;
         self.consult_history(ctx, client).await?;
+        self.continue_publishing(ctx, client).await?;
         self.consult_backend(ctx, Some(client)).await?;
+        if is_adopted {
+            self.check_unpublished(ctx)?;
+        }
         if let Some(stack) = self.related.as_ref().filter(|stack| !stack.is_recorded)
             && !self.is_start_decided
         {

@@ -38,7 +38,7 @@ fn check_two_environments(project: &Project) {
     ok(project, "init -backend-config=prod.hcl");
     ok(
         project,
-        "apply --yes --start-empty -var env=prod --tag blue",
+        "apply --yes --start-empty --publish-state=false -var env=prod --tag blue",
     );
 
     ok(project, "init -reconfigure -backend-config=key=staging");
@@ -49,7 +49,10 @@ fn check_two_environments(project: &Project) {
     ] {
         assert_fails(project, &format!("{command} --yes -var env=staging"), hint);
     }
-    ok(project, "plan -out=saved --start-empty -var env=staging");
+    ok(
+        project,
+        "plan -out=saved --start-empty --publish-state=false -var env=staging",
+    );
 
     // A saved plan keeps its stack, and a rotated credential selects the same stack.
     ok(
