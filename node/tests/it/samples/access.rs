@@ -77,7 +77,7 @@ pub(crate) fn commands() -> Vec<(&'static str, CommandKind)> {
         ("cut_off_client_certificates", cut_off(Cutoff::Clients)),
         (
             "create_by_limited_author",
-            change(Change::Create { difference }),
+            CommandKind::ChangeStack(change(Change::Create { difference })),
         ),
         ("create_token", create(token())),
         ("create_planner_token", create(planner_token())),
