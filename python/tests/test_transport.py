@@ -225,6 +225,13 @@ def test_token_is_not_sent_to_another_users_listener(monkeypatch: pytest.MonkeyP
         assert _native_stream.target_for_token(address.replace("127.0.0.1", "localhost")) == address
 
 
+def test_token_needs_tls_beyond_loopback() -> None:
+    with pytest.raises(anneal.ClusterError, match="set ANNEAL_TLS_CA for member"):
+        anneal.Cluster(["127.0.0.1:7400", "member.invalid:7400"], token="anneal_a_b")
+    # Keep: no token.
+    anneal.Cluster(["member.invalid:7400"]).close()
+
+
 def test_local_worker_ignores_the_http_proxy(sandbox: Sandbox) -> None:
     with socket.create_server(("127.0.0.1", 0)) as proxy:
         url = f"http://127.0.0.1:{proxy.getsockname()[1]}"

@@ -23,7 +23,7 @@ from ._errors import ClusterError
 from ._fork import after_fork
 from ._transport import _native_stream
 from ._transport._channel import Channel, Stream
-from ._transport._dial import tls_from_environment
+from ._transport._dial import is_loopback, tls_from_environment
 from ._transport._rpc import CallError, NotSentError, Outbox
 from ._wire import api
 
@@ -71,6 +71,9 @@ class Cluster:
             raise ClusterError("invalid token: expected one line of printable ASCII. Check ANNEAL_TOKEN or the `token` argument")
         self._metadata = (("authorization", f"Bearer {token}"),) if token else ()
         self._tls = None if all(map(_embedded.is_embedded, self.endpoints)) else tls_from_environment()
+        for endpoint in self.endpoints:
+            if token and not self._tls and not is_loopback(endpoint.rpartition(":")[0].strip("[]")):
+                raise ClusterError(f"tokens are sent only over TLS or to a loopback address: set ANNEAL_TLS_CA for {endpoint}")
         self._channels: dict[str, Channel] = {}
         self._statuses: dict[Channel, tuple[float, Any]] = {}
         self._native_streams: weakref.WeakSet[Any] = weakref.WeakSet()

@@ -18,7 +18,7 @@ import grpc
 from anneal._fork import after_fork, is_forked
 from anneal._wire import response_class
 
-from ._dial import dial, is_loopback, proxy_for
+from ._dial import dial, proxy_for
 from ._rpc import MAX_MESSAGE_BYTES
 
 if TYPE_CHECKING:
@@ -73,15 +73,14 @@ def target_for_token(address: str) -> str | None:
     grpcio does not reveal its socket, so a separate connection is checked. The result is that connection's IP address,
     because grpcio could resolve `localhost` to another one.
     """
-    host = address.rpartition(":")[0].strip("[]")
-    if not is_loopback(host):
-        return address
     try:
         with dial(address, None, sends_token=True) as connection:
             ip, port = connection.getpeername()[:2]
     except OSError:
         return None
-    return address if proxy_for(host) else f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
+    if proxy_for(address.rpartition(":")[0].strip("[]")):
+        return address
+    return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
 
 
 def open_stream(address: str, tls: Tls | None, metadata: Sequence[tuple[str, str]], method: str, requests: Iterable[Any]) -> Any:
