@@ -59,6 +59,7 @@ class Step(Generic[Function]):
         self.retry_policy: RetryPolicy | None = retry if isinstance(retry, RetryPolicy) else None
         self.retry: tuple[type[BaseException], ...] = _as_tuple(self.retry_policy.on if self.retry_policy else retry)
         self.lost: Lost = options.get("lost", "again")
+        self._declares_lost = "lost" in options
         self.secret: frozenset[str] = frozenset(_as_tuple(options.get("secret")))
         self.timeout: float | None = options.get("timeout")
         self.concurrency: int = options.get("concurrency") or 0
@@ -122,6 +123,31 @@ class Step(Generic[Function]):
     def takes_result(self, function: Callable[..., Any] | None) -> bool:
         """Return whether an `undo`, `read` or `update` function receives the step's result."""
         return function is not None and bool(self._result_parameters(function))
+
+    def takes_only_result(self, function: Callable[..., Any]) -> bool:
+        """Return whether the step's result is the only value that an `undo`, `read` or `update` function receives."""
+        parameters = self._signature_of(function).parameters
+        takes_more = any(param.name in ("ctx", *self.parameters) or param.kind == param.VAR_KEYWORD for param in parameters)
+        return self.takes_result(function) and not takes_more
+
+    def is_repeatable(self, function: Callable[..., Any] | None) -> bool:
+        """Return whether the author allows repeating a call of the step, or of a callback, that may have had an effect."""
+        if function is None or self.retry_policy or self.retry:
+            return True
+        if self.lost == "ask":
+            return False
+        if self._declares_lost and self.lost == "again":
+            return True
+        if self.lost == "undo" and function is self.function and self.undo and not self.read:
+            return True
+        return "ctx" in inspect.signature(function).parameters
+
+    def _declared_policy(self) -> RetryPolicy | None:
+        """Return the policy for the cluster, which keeps repeating a failed step in the background unless the step has one."""
+        is_checked = self.read is not None and not self.takes_result(self.read)
+        if is_checked or (self.is_repeatable(self.function) and self.is_repeatable(self.update)):
+            return self.retry_policy
+        return RetryPolicy()
 
     def _check_callback(self, option: str, function: Callable[..., Any] | None) -> None:
         """Detect misspelled parameters of an `undo`, `read` or `update` function before any step runs."""
@@ -190,7 +216,7 @@ class Step(Generic[Function]):
             overlaps=self.overlaps,
             stateless=not self.stateful,
             undoes=self.undo is not None,
-            retry=declared_fields(self.retry_policy) if self.retry_policy else None,
+            retry=declared_fields(policy) if (policy := self._declared_policy()) else None,
         )
         for name, parameter in self.parameters.items():
             if name == self._var_keyword:
@@ -320,14 +346,15 @@ def step(function: Callable[..., Any] | None = None, /, *, name: str | None = No
 
     Options:
         undo: Reverts the step.
-        undo_existing: Whether to call `undo` even if `read` found the object before the step ran. Set this option for a
-            step that edits an existing object.
+        undo_existing: Whether to call `undo` even if `read` found the object, or raised an exception, before the step
+            ran. Set this option for a step that edits an existing object, or whose `read` works only afterwards.
         read: Checks whether the step's object still exists. Returns the current result, True to keep the stored result,
             or None or False if the object is absent.
         update: Applies changed arguments in place. Returns the new result, or None to keep the stored result. Without
             `update`, the step is undone and run again.
         name: The resource type name in templates, such as `shop::Invoice`.
-        retry: Additional exception classes that cause a retry, or a `RetryPolicy`.
+        retry: Additional exception classes that cause a retry, or a `RetryPolicy`. Also declares that the step is safe
+            to repeat after a timeout or a dropped connection, as taking `ctx` does.
         lost: The recovery policy if the process died during a step that has no `read`. "again" reruns the step with the
             same `ctx.key`, "undo" undoes it first, and "ask" waits for an operator.
         secret: Names of arguments whose values are never displayed.
