@@ -11,6 +11,10 @@ use crate::chaos::faults::{
 use crate::chaos::openstack::ServerSpec;
 use anneal_test_harness::Build;
 
+/// A leader of 0.5.0 purges its log even while it sends a checkpoint, so its log must outlast a
+/// transfer on a busy machine.
+const KEEP_ENTRIES_OF_RELEASE: u64 = 2_000;
+
 /// The configuration of a run.
 #[derive(Clone, Debug)]
 pub struct Settings {
@@ -65,6 +69,11 @@ impl Settings {
     /// Returns the command-line flags for every member.
     pub(in crate::chaos) fn flags(&self) -> Vec<String> {
         let ms = |part: u64| format!("{}ms", self.lease_ms / part);
+        let keep_entries = if self.released.is_some() {
+            KEEP_ENTRIES_OF_RELEASE
+        } else {
+            KEEP_ENTRIES
+        };
         [
             ("--engine-heartbeat", ms(6)),
             ("--engine-lease", ms(1)),
@@ -72,7 +81,7 @@ impl Settings {
             ("--raft-heartbeat", ms(10)),
             ("--raft-election-min", ms(2)),
             ("--log-checkpoint-entries", CHECKPOINT_ENTRIES.to_string()),
-            ("--log-keep-entries", KEEP_ENTRIES.to_string()),
+            ("--log-keep-entries", keep_entries.to_string()),
             (
                 "--raft-election-max",
                 format!("{}ms", self.election_max_ms()),
