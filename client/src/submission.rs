@@ -253,6 +253,7 @@ impl Submission {
             planned_sources: Vec::new(),
             seals_outputs: false,
             sealed_sources: Vec::new(),
+            keeps_secrets_of: Vec::new(),
             is_auto_approved: plan.is_auto_approved,
             reports_progress: false,
             accepted_conflicts: plan.accepted_conflicts.clone(),
