@@ -21,7 +21,6 @@ const ORIGIN: &str = "https://git.test/acme/infrastructure.git";
 const MODULE: &str = "modules/service";
 /// Fails without the job's credentials, and generates a file.
 const BUILD_SCRIPT: &str = "set -eu\n: \"$REHEARSAL_TOKEN\"\nsleep 0.2\necho \"$1\" >build.txt\n";
-/// The size of a file of application code. A repository of 30 MB has 3,000 such files.
 
 /// The content of the newest commit.
 #[derive(Debug, Default)]
