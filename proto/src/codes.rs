@@ -44,6 +44,7 @@ message_codes! {
     STACK_PAUSED = "stack_paused",
     STACK_TIMED_OUT = "stack_timed_out",
     UNHEALTHY = "unhealthy",
+    VANISHED_HELD = "vanished_held",
     WAIT_CONDITION_FAILED = "wait_condition_failed",
     WAIT_CONDITION_TIMED_OUT = "wait_condition_timed_out",
 }
