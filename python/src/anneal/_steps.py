@@ -88,14 +88,18 @@ class Step(Generic[Function]):
     def _register(self) -> None:
         """Add the step to the registry, in place of an earlier definition."""
         if existing := REGISTRY.get(self.type):
-            new = self.function.__qualname__
-            old = getattr(existing.function, "__qualname__", new)
-            if "<locals>" in new:
+            if "<locals>" in self.function.__qualname__:
                 raise TypeError(f"step {self.type} is already defined: give this one a unique name with step(name='…::…')")
-            if old != new and not self._has_type_name:
+            if self._hides(existing):
+                old, new = existing.function.__qualname__, self.function.__qualname__
                 # Not an error, because a program may define both steps and call only the last.
                 _log.warning("calls of %s will run %s, because both are named %s: use step(name='…::…')", old, new, self.type)
         REGISTRY[self.type] = self
+
+    def _hides(self, earlier: Step[Any]) -> bool:
+        """Return whether this step has taken the type name of another function by accident, instead of redefining it."""
+        name = self.function.__qualname__
+        return not self._has_type_name and getattr(earlier.function, "__qualname__", name) != name
 
     def _check_options(self) -> None:
         """Reject invalid options when the step is defined, instead of when they are first used."""
@@ -197,6 +201,11 @@ class Step(Generic[Function]):
 
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
         """Map arguments to parameter names, raising `TypeError` as a normal call would."""
+        if (latest := REGISTRY.get(self.type, self)) is not self and latest._hides(self):  # noqa: SLF001 - same class
+            raise TypeError(
+                f"a call of {self.function.__qualname__} would run {latest.function.__qualname__}, because both are named "
+                f"{self.type}: give one of them another name with step(name='…::…')"
+            )
         if not self._has_been_called:
             # A forward reference could not be checked when the step was defined.
             check_annotation(self.result_hint, f"return annotation of {self.type}")
@@ -252,7 +261,7 @@ class Step(Generic[Function]):
             if number is None:
                 raise ValueError(f"expected {cls.__name__}, found None")
             if isinstance(data, float) and number != data:
-                _log.warning("%s: argument %s loses its fraction, because the parameter is annotated as int", self.type, name)
+                raise ValueError("expected an integer, found a fraction: round the value, or annotate the parameter as `float`")
         elif cls is str and name not in self.secret and (tag := tag_of(data)):
             found = "a string that is not valid Unicode" if tag == "str" else tag
             raise ValueError(f"expected str, found {found}: convert the value, or change the parameter's annotation")
