@@ -183,9 +183,9 @@ fn inputs_of_the_caller_are_replaced_only_by_a_choice_that_the_stack_remembers()
     let same = caller("../member-home", "member");
     same.ok(&["plan", "-out=../saved"]);
     assert_refused(&["apply", "--yes", "../saved"]);
+    let token = project.ok(&["token", "create", "reviewer", "--role=operator"]);
     let review = same.json(&["plan", "--request-review"]).unwrap();
     let id = review["id"].as_str().unwrap();
-    let token = project.ok(&["token", "create", "reviewer", "--role=operator"]);
     let mut variables = project.variables();
     variables.push(("ANNEAL_TOKEN".into(), token.out.trim().into()));
     let reviewer = project.anneal().with_variables(variables);
