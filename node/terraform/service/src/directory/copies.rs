@@ -19,7 +19,7 @@ use super::cache::Cache;
 use super::handover::{Source, retarget};
 use super::head::Pin;
 use super::layout::Layout;
-use super::listing::{Collector, Listing, PlannedFrom};
+use super::listing::{Collector, Listing, PlannedFrom, Stored};
 use super::owner;
 use super::plan_copy::PlanCopy;
 use super::previews::PlanFiles;
@@ -524,6 +524,20 @@ impl<'a> Copies<'a> {
             }
         };
         let mut listing = collector.collect(manifest, &whole, top)?;
+        // `apply/` gets its new modes only with the upload, but another host has only the listing.
+        let empty = Manifest::default();
+        let uploaded = self.manifest.paths();
+        for (path, stored) in &mut listing.entries {
+            if let Stored::Directory { mode } = stored
+                && uploaded.contains(&**path)
+                && let Some(new) = self
+                    .manifest
+                    .new_directory_mode(path, previous.unwrap_or(&empty))
+            {
+                *mode = new;
+                entries.insert(path.clone(), Entry::Directory);
+            }
+        }
         entries.retain(|path, _| previous.is_some() && listing.entries.contains_key(path));
         listing.plan = Some(PlannedFrom {
             snapshot: store.home.as_ref().and_then(|home| home.snapshot),

@@ -3,7 +3,7 @@
 //! A fresh checkout has no such file, but the working directory keeps it, and the next build would
 //! ship it. Nothing records which program wrote a file, so the files themselves must show this.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
@@ -23,13 +23,11 @@ pub(crate) struct Orphan {
     pub(crate) evidence: Evidence,
 }
 
-/// What links an orphan to its source, in ascending order of strength.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// What links an orphan to its source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Evidence {
     /// Only the names agree, which proves nothing.
     Name,
-    /// The orphan's directory has one file for each of several sources in the source's directory.
-    Layout,
     /// The orphan is a zip archive that contains the source.
     Archive,
     /// The orphan has the content of the source.
@@ -81,14 +79,10 @@ impl Search<'_> {
             if let Some(source) = self.archived(path, &by_size) {
                 return Some(orphan(source, Evidence::Archive));
             }
-            for source in by_stem.get(&stem(path)).into_iter().flatten() {
-                if self.has_successor(path, source, |_| true) {
-                    continue;
-                }
-                if self.mirrors(path, source) {
-                    return Some(orphan(source, Evidence::Layout));
-                }
-                namesake.get_or_insert_with(|| orphan(source, Evidence::Name));
+            if namesake.is_none() {
+                let mut sources = by_stem.get(&stem(path)).into_iter().flatten();
+                let source = sources.find(|source| !self.has_successor(path, source, |_| true));
+                namesake = source.map(|source| orphan(source, Evidence::Name));
             }
         }
         namesake
@@ -143,31 +137,6 @@ impl Search<'_> {
         let needed = shared_ending(path, source);
         (self.uploaded.keys()).any(|other| shared_ending(path, other) >= needed && qualifies(other))
     }
-
-    /// Returns whether most files of the type of `path` in its directory are named after a file
-    /// beside `source`. Two directories can share one name by chance, so `path` is not enough.
-    fn mirrors(&self, path: &Path, source: &Path) -> bool {
-        let sources = siblings(self.uploaded, source).chain(siblings(self.deleted, source));
-        let stems = BTreeSet::from_iter(sources.map(stem));
-        let outputs = Vec::from_iter(siblings(self.generated, path));
-        let derived = outputs
-            .iter()
-            .filter(|it| stems.contains(&stem(it)))
-            .count();
-        let distinct = BTreeSet::from_iter(outputs.iter().map(|it| stem(it)));
-        distinct.intersection(&stems).count() > 1 && 2 * derived > outputs.len()
-    }
-}
-
-/// Returns the `files` that have the directory and the extension of `path`.
-fn siblings<'a, T>(
-    files: &'a BTreeMap<PathBuf, T>,
-    path: &'a Path,
-) -> impl Iterator<Item = &'a Path> {
-    let directory = path.parent().unwrap_or(Path::new(""));
-    let below = files.range(directory.to_owned()..).map(|(it, _)| &**it);
-    let below = below.take_while(move |it| it.starts_with(directory));
-    below.filter(move |it| it.parent() == Some(directory) && it.extension() == path.extension())
 }
 
 /// Returns the file's name up to its first dot, which is `app` for `app.3f1c.min.js`.
@@ -236,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn copies_archives_and_compiled_files_outlive_their_sources() {
+    fn copies_and_archives_outlive_their_sources() {
         for (deleted, uploaded, generated, evidence) in [
             ("src/old.py=", "src/a.py=", "out/old.py=", Evidence::Copy),
             ("logo.png=1", "", "out/3f1c.png=1", Evidence::Copy),
@@ -259,13 +228,6 @@ mod tests {
                 "code.zip=src/old.py=1",
                 Evidence::Archive,
             ),
-            (
-                "src/old.ts=1",
-                "src/a.ts=2",
-                "out/a.js=3 out/old.min.js=4",
-                Evidence::Layout,
-            ),
-            ("old.c=1", "a.c=2", "a.o=3 old.o=4", Evidence::Layout),
         ] {
             let found = search(deleted, uploaded, generated);
             assert_eq!(found, Some(evidence), "{generated}");
@@ -296,11 +258,7 @@ mod tests {
     fn shared_name_proves_nothing() {
         for (deleted, uploaded, generated) in [
             ("docs/key.txt=1", "docs/a.txt=2", "key.pem=3"),
-            (
-                "src/util.py=1",
-                "src/a.py=2",
-                "lib/util.py=3 lib/a.py=4 lib/b.py=5 lib/c.py=6",
-            ),
+            ("src/old.ts=1", "src/a.ts=2", "out/a.js=3 out/old.min.js=4"),
         ] {
             let found = search(deleted, uploaded, generated);
             assert_eq!(found, Some(Evidence::Name), "{deleted}");

@@ -151,6 +151,13 @@ impl Manifest {
         paths
     }
 
+    /// Returns the client's mode of the directory `path`, if it has changed since `previous`.
+    pub(super) fn new_directory_mode(&self, path: &Path, previous: &Self) -> Option<u32> {
+        let mode = self.private_directories.get(path);
+        (mode != previous.private_directories.get(path))
+            .then(|| (mode.unwrap_or(&PUBLIC_DIRECTORY) & PUBLIC_DIRECTORY) | 0o700)
+    }
+
     /// Gives the uploaded directories below `top` the modes that they have on the client. `previous`
     /// is the upload that `top` had before.
     pub(super) fn set_directory_modes(&self, top: &Path, previous: &Self) -> io::Result<()> {
@@ -164,11 +171,9 @@ impl Manifest {
             if entry != tree::Entry::Directory || !uploaded.contains(&*path) {
                 continue;
             }
-            let mode = new.get(&path).copied();
-            if mode != old.get(&path).copied() {
-                let mode = (mode.unwrap_or(PUBLIC_DIRECTORY) & PUBLIC_DIRECTORY) | 0o700;
+            if let Some(mode) = self.new_directory_mode(&path, previous) {
                 fs::set_permissions(top.join(path), Permissions::from_mode(mode))?;
-            } else if let Some(mode) = mode {
+            } else if let Some(&mode) = new.get(&path) {
                 // The directory may have just been created, or an action may have closed it further.
                 tree::narrow_directory(&top.join(path), mode)?;
             }

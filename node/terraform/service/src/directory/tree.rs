@@ -281,11 +281,12 @@ pub(super) fn copy(
 ) -> io::Result<()> {
     match entry {
         Entry::Directory => {
+            let is_new = !fs::symlink_metadata(to.join(path)).is_ok_and(|it| it.is_dir());
             create_directory(to, path)?;
             // The plan user cannot look into `apply/`, and its own copy is private as a whole.
             match fs::symlink_metadata(from) {
-                Ok(original) => narrow_directory(&to.join(path), original.mode()),
-                Err(_) => Ok(()),
+                Ok(original) if is_new => narrow_directory(&to.join(path), original.mode()),
+                _ => Ok(()),
             }
         }
         Entry::Link(target) => replace(to, path, |link| symlink(target, link)),

@@ -91,7 +91,6 @@ impl Run<'_> {
         };
         let relation = match evidence {
             Evidence::Name => "is named after",
-            Evidence::Layout => "was built from",
             Evidence::Archive => "contains",
             Evidence::Copy => "is a copy of",
         };
