@@ -103,6 +103,7 @@ fn data_source_is_inlined_only_if_the_plan_decides_its_conditions() {
     let compile = |kind: &str, condition: &str| {
         let child = format!(
             r#"
+            locals {{ expiry = "1960-01-01T00:00:00Z" }}
             data "local_file" "licence" {{
               filename = "f"
               lifecycle {{
@@ -126,7 +127,7 @@ fn data_source_is_inlined_only_if_the_plan_decides_its_conditions() {
         "module.m/fake_server.user",
     );
     for (kind, waiter) in [("precondition", data), ("postcondition", user)] {
-        let expired = compile(kind, r#"timecmp("1960-01-01T00:00:00Z", timestamp()) > 0"#);
+        let expired = compile(kind, r#"timecmp(local.expiry, timestamp()) > 0"#);
         let check = format!("{data}:{kind}");
         assert_eq!(
             properties(&expired, &check, json!({}))["checks"],

@@ -178,7 +178,7 @@ fn local_state_is_published_until_someone_else_writes() {
     let backend = Backend::start();
     let project = backend.project(&source());
     project.write(".terraform/environment", "dev");
-    let error = project.fails(&["plan", "--publish-state"]);
+    let error = project.fails(&OPT_IN);
     assert!(error.contains("only the workspace `default`"), "{error}");
     project.write(".terraform/environment", "default");
     backend.stored().hides_holder = true;

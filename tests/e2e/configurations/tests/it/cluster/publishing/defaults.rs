@@ -6,7 +6,10 @@ use serde_json::{Value, json};
 use super::Backend;
 
 const SOURCE: &str = r#"
-    variable "value" { default = 1 }
+    variable "value" {
+      type    = number
+      default = 1
+    }
     resource "terraform_data" "a" {}
     output "value" { value = var.value }
 "#;
