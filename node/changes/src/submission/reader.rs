@@ -85,7 +85,8 @@ pub trait StackReader: Send + Sync {
     /// Returns the health of each member of `group`, by name.
     fn member_health(&self, stack: StackId, group: &str) -> BTreeMap<String, MemberHealth>;
 
-    /// Returns whether `resource` has, or may have, an object.
+    /// Returns whether `resource` has, or may have, an object. A missing object whose recreation is
+    /// held does not count.
     fn may_exist(&self, stack: StackId, resource: &str) -> bool;
 
     /// Returns the names of the stack's resources, including removed ones that still have objects.

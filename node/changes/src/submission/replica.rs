@@ -14,6 +14,7 @@ use anneal_statemachine::{
     digest::Digest,
     id::{Revision, StackId, Text},
     level::Feature,
+    outcome::HoldReason,
     row::{DefinitionRow, DesiredRow, PendingStep, RevisionRow, RowKey, RowValue, StackRow},
     view::Status,
 };
@@ -93,7 +94,15 @@ impl StackReader for Replica {
     fn may_exist(&self, stack: StackId, resource: &str) -> bool {
         self.read(|state| {
             let resource = state.resource(state.resource_named(stack, resource)?)?;
-            Some(resource.current?.row.may_exist())
+            let current = resource.current?;
+            let is_missing = match state.hold_reason(current.id) {
+                Some(HoldReason::Vanished) => true,
+                Some(HoldReason::MassVanish) => {
+                    state.feature_level() >= Feature::ChosenRecreation.since()
+                }
+                _ => false,
+            };
+            Some(current.row.may_exist() && !is_missing)
         })
         .unwrap_or(false)
     }

@@ -200,10 +200,8 @@ async fn failure_message_includes_stderr() {
     };
 
     let failed = failure("echo first >&2; echo disk is full >&2; exit 3").await;
-    assert_eq!(
-        failed.message,
-        "`create` ended with exit code 3: first\ndisk is full"
-    );
+    let expected = "`create` ended with exit code 3: first\ndisk is full\nThe command may";
+    assert!(failed.message.starts_with(expected), "{failed}");
     assert_eq!(
         failed.verdict,
         FailureEffect::NothingDone,
@@ -352,8 +350,8 @@ async fn invalid_utf8_output_is_decoded_lossily() {
         .await
         .unwrap_err();
     assert_eq!(
-        failure.message,
-        "`create` ended with exit code 1: r\u{fffd}sum\u{fffd}"
+        failure.message.lines().next(),
+        Some("`create` ended with exit code 1: r\u{fffd}sum\u{fffd}")
     );
 }
 

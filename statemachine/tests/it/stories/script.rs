@@ -50,6 +50,8 @@ pub(crate) fn traits(type_name: &str) -> TypeTraits {
             lag_ms: 2000,
             ..plain
         },
+        // A built-in type. Names without `::` count as the types of plugins.
+        "Anneal::Command" => plain,
         "blind" => TypeTraits {
             can_probe: false,
             ..plain
@@ -90,8 +92,18 @@ pub(crate) fn traits(type_name: &str) -> TypeTraits {
 pub(crate) const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// All resource types available in scenarios.
-pub(crate) const TYPES: [&str; 11] = [
-    "blind", "by_id", "external", "fenced", "file", "kept", "plain", "server", "step", "task",
+pub(crate) const TYPES: [&str; 12] = [
+    "Anneal::Command",
+    "blind",
+    "by_id",
+    "external",
+    "fenced",
+    "file",
+    "kept",
+    "plain",
+    "server",
+    "step",
+    "task",
     "value",
 ];
 

@@ -293,7 +293,8 @@ fn an_object_replaced_after_the_backup_is_announced_and_can_be_adopted() {
         });
         json!([pending[0]["action"], pending[0]["may_duplicate"]])
     };
-    assert_eq!(preview(), json!(["create", true]));
+    // The recreation of the missing object is held.
+    assert_eq!(preview(), json!(["none", false]));
     anneal.submit(&["shop", "-f", &file, "--adopt"]);
     assert_eq!(preview(), json!(["take_back", false]));
     anneal.ok(&["cluster", "resume"]);
