@@ -209,10 +209,13 @@ async fn failure_message_includes_stderr() {
     );
 
     let killed = failure("kill -TERM $$").await;
-    assert_eq!(killed.message, "`create` was killed by signal 15");
+    assert_eq!(
+        killed.message.lines().next(),
+        Some("`create` was killed by signal 15")
+    );
     let long = failure("yes error | head -c 100000 >&2; echo the end >&2; exit 1").await;
     assert!(
-        long.message.ends_with("the end") && long.message.len() < 2300,
+        long.message.contains("the end\nThe command may") && long.message.len() < 2450,
         "{}",
         long.message.len()
     );

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anneal_definition::body::{self, BodyExtras};
 use anneal_definition::value::Entries;
-use anneal_definition::{Definition, Meta, TypeSchema};
+use anneal_definition::{Definition, Meta, ProblemCode, TypeSchema};
 use serde_json::Value as Json;
 
 use super::depends_on::read_depends_on;
@@ -140,7 +140,11 @@ fn read_unused<'t>(
     });
     let collector = &mut *folder.reporter.collector;
     for error in &errors {
-        collector.downgrade(error, &format!("{PLACEHOLDER} ignores the property"));
+        if folder.uses.has_broken_reference && error.problem.code != ProblemCode::UnknownParameter {
+            collector.restore(error);
+        } else {
+            collector.downgrade(error, &format!("{PLACEHOLDER} ignores the property"));
+        }
     }
     properties
 }
