@@ -117,7 +117,7 @@ fn stack_stays_restricted_in_the_background_until_an_administrator_replaces_its_
     );
     assert_restricted(&team, "apply --yes");
 
-    // Only the apply knows the path, so the member reads the file after the request has ended.
+    // Only the apply knows the path, so the first plan passes.
     project.write("../private", "of-the-member");
     let late = format!(
         r#"resource "terraform_data" "a" {{}}
@@ -129,7 +129,7 @@ fn stack_stays_restricted_in_the_background_until_an_administrator_replaces_its_
     );
     project.write("main.tf", &late);
     assert_restricted(&team, "apply --yes");
-    assert_restricted(&admin, "plan --stored --stack app");
+    assert_restricted(&admin, "plan -target=terraform_data.b");
 
     // Keep: the administrator's own source.
     project.write(
