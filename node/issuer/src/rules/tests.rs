@@ -345,23 +345,23 @@ fn limits_are_enforced() {
 
 #[test]
 fn rules_compete_if_a_new_name_selects_other_credentials() {
-    let all = "vault * apply=test";
+    let all = "vault * plan=read apply=test";
     let compete = |lines: &[&str]| {
         set(lines)
             .unwrap()
             .competing(|name| name == "old")
             .is_some()
     };
-    assert!(compete(&[all, "vault prod-* apply=prod"]));
-    assert!(compete(&[all, "vault new apply=prod"]));
+    assert!(compete(&[all, "vault prod-* plan=read apply=prod"]));
+    assert!(compete(&[all, "vault new plan=read apply=prod"]));
     assert!(compete(&[
-        "vault dev-* apply=test",
-        "vault prod-* apply=prod"
+        "vault dev-* plan=read apply=test",
+        "vault prod-* plan=read apply=prod"
     ]));
 
     assert!(!compete(&[all]));
-    assert!(!compete(&["vault prod-* apply=prod"]));
-    assert!(!compete(&[all, "vault prod-* apply=test"]));
-    assert!(!compete(&[all, "vault old apply=prod"]));
-    assert!(!compete(&[AWS, "vault prod-* apply=prod"]));
+    assert!(!compete(&["vault prod-* plan=read apply=prod"]));
+    assert!(!compete(&[all, "vault prod-* plan=read apply=test"]));
+    assert!(!compete(&[all, "vault old plan=read apply=prod"]));
+    assert!(!compete(&[AWS, "vault prod-* plan=read apply=prod"]));
 }
