@@ -22,6 +22,18 @@ pub(super) async fn record_export(client: &Client, stack: &v1::Stack) {
     }
 }
 
+/// Returns whether the Terraform state of a template's complete `export` has all of its secrets. Such
+/// a state has only the resources of provider plugins.
+pub(super) fn fit_in_state_file(export: &[u8]) -> bool {
+    let export: Value = serde_json::from_slice(export).unwrap_or_default();
+    let fits = |resource: &Value| {
+        let data = resource["resource_data"].as_object();
+        data.is_none_or(|data| data.is_empty()) || resource["terraform"]["provider"].is_string()
+    };
+    let resources = export["resources"].as_object();
+    resources.is_some_and(|resources| resources.values().all(fits))
+}
+
 /// Returns what abandoning `stack` would lose, unless this host has exported its secrets. The request
 /// to abandon the stack reports a missing stack or an unreachable cluster.
 pub(super) async fn loss(client: &Client, name: &StackName, stack: &v1::Stack) -> Option<String> {

@@ -119,7 +119,11 @@ impl Export {
             }
             if let Some(file) = &self.tfstate {
                 let outputs = client.outputs(&stack, &[], self.read.options()).await;
-                return to_tfstate::export(&text, outputs.map_err(failure)?, file);
+                to_tfstate::export(&text, outputs.map_err(failure)?, file)?;
+                if generated_secrets::fit_in_state_file(&text) {
+                    generated_secrets::record_export(client, &status).await;
+                }
+                return Ok(());
             }
             to_tfstate::require_template(&text, &self.target.stack)?;
             warn_about_adoption(&status, &text);
