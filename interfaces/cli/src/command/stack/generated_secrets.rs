@@ -3,7 +3,8 @@
 //! An export is a read, which the cluster does not record. `stack export --show-secrets` therefore
 //! leaves an empty file on its own host as a receipt.
 
-use std::fs;
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 
 use anneal_client::{Client, Read, StackName, v1};
@@ -18,7 +19,9 @@ pub(super) async fn record_export(client: &Client, stack: &v1::Stack) {
     if let Some(path) = receipt(client, stack).await
         && let Some(directory) = path.parent()
     {
-        let _ = fs::create_dir_all(directory).and_then(|()| fs::write(&path, ""));
+        // This may create the host's directory, in which an engine later keeps secrets.
+        let created = (DirBuilder::new().recursive(true).mode(0o700)).create(directory);
+        let _ = created.and_then(|()| fs::write(&path, ""));
     }
 }
 
