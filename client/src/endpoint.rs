@@ -2,6 +2,8 @@
 
 use std::{net::IpAddr, time::Duration};
 
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
 use tonic::{
     Request, Status,
     metadata::{Ascii, MetadataValue},
@@ -141,12 +143,24 @@ pub(crate) fn connect_lazy(
     let endpoint = endpoint(address, tls)?;
     let channel = if exposes_token {
         let address = address.to_owned();
-        let connect = move |_: Uri| listener::connect(address.clone());
+        let connect = move |_: Uri| connect_to_trusted_user(address.clone());
         endpoint.connect_with_connector_lazy(tower::service_fn(connect))
     } else {
         endpoint.connect_lazy()
     };
     Ok(InterceptedService::new(channel, headers.clone()))
+}
+
+/// Sends nothing before the check. Each reconnection is checked, because the port can change hands.
+async fn connect_to_trusted_user(
+    address: String,
+) -> Result<TokioIo<TcpStream>, Box<dyn std::error::Error + Send + Sync>> {
+    let stream = TcpStream::connect(&address).await?;
+    stream.set_nodelay(true)?;
+    match listener::untrusted_user(&stream).await? {
+        Some(user) => Err(EndpointError::UntrustedListener { address, user }.into()),
+        None => Ok(TokioIo::new(stream)),
+    }
 }
 
 pub(crate) fn is_loopback(address: &str) -> bool {

@@ -1,4 +1,4 @@
-//! Connects to a loopback address without TLS, but only if a trusted Unix user listens there.
+//! Checks which Unix user would receive a token that is sent to a loopback address without TLS.
 //!
 //! Any local user can bind the port of a member that is down, and would then receive the token. The
 //! kernel's socket tables tell who owns the other end of a connection. Only Linux has these tables,
@@ -6,12 +6,9 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::MetadataExt as _;
-use std::{env, fs};
+use std::{env, fs, io};
 
-use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
-
-use crate::endpoint::EndpointError;
 
 /// Names further trusted users, by name or id, separated by commas.
 const MEMBER_USER_VARIABLE: &str = "ANNEAL_MEMBER_USER";
@@ -21,16 +18,8 @@ const ROOT: u32 = 0;
 /// `TCP_LISTEN`, as the socket tables print it.
 const LISTENING: &str = "0A";
 
-/// Connects to `address`. Each reconnection is checked again, because the port can change hands.
-///
-/// # Errors
-///
-/// Returns [`EndpointError::UntrustedListener`] before any byte is sent, or an I/O error.
-pub(crate) async fn connect(
-    address: String,
-) -> Result<TokioIo<TcpStream>, Box<dyn std::error::Error + Send + Sync>> {
-    let stream = TcpStream::connect(&address).await?;
-    stream.set_nodelay(true)?;
+/// Returns the user at the other end of `stream`, unless that user is trusted or unknown.
+pub(crate) async fn untrusted_user(stream: &TcpStream) -> io::Result<Option<u32>> {
     let client = stream.local_addr()?;
     let server = stream.peer_addr()?;
     let search = move || {
@@ -39,10 +28,7 @@ pub(crate) async fn connect(
         let mut owners = owners(&tables, server, client).into_iter();
         owners.find(|user| !is_trusted(*user))
     };
-    match tokio::task::spawn_blocking(search).await? {
-        Some(user) => Err(EndpointError::UntrustedListener { address, user }.into()),
-        None => Ok(TokioIo::new(stream)),
-    }
+    Ok(tokio::task::spawn_blocking(search).await?)
 }
 
 fn is_trusted(user: u32) -> bool {

@@ -9,7 +9,7 @@ use anneal_proto::v1::{Configuration, SubmitHeader, Verb};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::row::StackRow;
 
-/// Who has written the source that a stack has after a change.
+/// The author of the source that a stack has after a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Authorship {
     /// At least partly, a caller whose role is limited to namespaces.

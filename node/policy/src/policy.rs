@@ -45,7 +45,7 @@ pub struct Policy {
     providers: Option<AllowList>,
     provisioners: Option<AllowList>,
     deny_host_access: bool,
-    /// Whether these rules stand in for a missing policy, because the author is limited.
+    /// Whether these rules replace a missing policy, because the author is limited.
     is_implicit: bool,
 }
 
@@ -152,7 +152,7 @@ impl Policy {
             })
     }
 
-    /// Returns whether any rules apply, even those that stand in for a missing policy.
+    /// Returns whether any rules apply, even those that replace a missing policy.
     pub fn is_set(&self) -> bool {
         !self.namespace.is_empty()
     }

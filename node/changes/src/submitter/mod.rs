@@ -114,7 +114,7 @@ pub struct ChangeContext {
     pub by: Option<Text>,
     /// The caller's delegated credentials, for a deletion or a check.
     pub credentials: Option<Text>,
-    /// Who has written the source that the stack has after the change.
+    /// The author of the source that the stack has after the change.
     pub authorship: Authorship,
 }
 
