@@ -87,7 +87,20 @@ impl TestServer {
             revision: reply.revision,
         };
         let mut follow = self.client.follow(&StackName::new(name), goal, reply.index);
-        follow.to_end(Some(TEST_TIMEOUT)).await.unwrap()
+        // The timeout only guards against hangs, so a large stack gets more time while it progresses.
+        let mut unfinished = u64::MAX;
+        loop {
+            let ended = follow.to_end(Some(TEST_TIMEOUT)).await.unwrap();
+            let Ended::DeadlinePassed(Some(stack)) = &ended else {
+                return ended;
+            };
+            let counts = stack.counts.unwrap_or_default();
+            let left = counts.waiting + counts.ready + counts.in_flight + counts.unwanted;
+            if left >= unfinished {
+                return ended;
+            }
+            unfinished = left;
+        }
     }
 
     pub(crate) async fn up_and_converge(&self, name: &str, template: &str) -> Box<v1::Stack> {
