@@ -177,7 +177,7 @@ resources:
     properties:
       min_size: 1
       max_size: 3
-      resource: { type: Anneal::Command, properties: { create: 'mktemp -p SITE', delete: 'ls SITE | head -n 1 | xargs -I{} rm SITE/{}' } }
+      resource: { type: Anneal::Command, properties: { create: 'mktemp -p SITE', idempotent: true, delete: 'ls SITE | head -n 1 | xargs -I{} rm SITE/{}' } }
   more:
     type: OS::Heat::ScalingPolicy
     properties: { auto_scaling_group_id: { get_resource: files }, adjustment_type: change_in_capacity, scaling_adjustment: 1 }

@@ -156,6 +156,7 @@ resources:
     properties:
       create: echo '{"id":"5432"}' > db; kill -9 $PPID
       read: cat db || exit 2
+      read_needs_create: true
       delete: rm db
 outputs: { id: { value: { get_resource: db } } }"#;
     project.write_template("shop.yaml", template);
@@ -202,7 +203,7 @@ resources:
     ] {
         let project = Project::new(template);
         project.run("up shop.yaml -p dir=site", 0);
-        project.run("destroy shop.yaml --yes --wait=1s", 4);
+        project.run("destroy shop.yaml --yes", 3);
         project.write_template("shop.yaml", &template.replace("rmdri", "rmdir"));
         assert_contains(
             &project.run("plan shop.yaml --destroy", 0).stdout,
@@ -232,7 +233,7 @@ fn edited_command_is_masked_in_its_error() {
     let template = "
 parameters: { token: { type: string, hidden: true } }
 resources:
-  site: { type: Anneal::Command, properties: { create: pwd, delete: pwd } }";
+  site: { type: Anneal::Command, properties: { create: pwd, idempotent: true, delete: pwd } }";
     let project = Project::new(template);
     project.run("up shop.yaml -p token=swordfish", 0);
     let fails_once = "test -e tried || (touch tried; echo denied KEY >&2; exit 2)";
