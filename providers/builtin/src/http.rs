@@ -14,7 +14,6 @@ mod ownership;
 mod pages;
 mod precondition;
 mod probe;
-mod repeat;
 mod same_object;
 mod schema;
 mod scope;

@@ -409,8 +409,7 @@ impl Sandbox {
             }
             Some(user) => user.run(|| path::open_for_reading(&user.home.join(path)))?,
             None => Err(denied(format!(
-                "namespace {0} forbids reading a member's files (rule host-access): a cluster \
-                 administrator can run `anneal namespace set {0} --user UID`",
+                "the policy of namespace {} forbids reading a member's files (rule host-access)",
                 self.namespace().unwrap_or_default()
             ))),
         }

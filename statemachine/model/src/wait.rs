@@ -151,8 +151,6 @@ pub enum HoldReason {
     },
     /// The object is missing, and would be recreated.
     Missing,
-    /// A drift check has found a stateful object missing, and no user has chosen the policy `heal`.
-    Vanished,
     /// A protected object would be deleted. No approval overrides the protection.
     Protected,
 }
@@ -165,7 +163,7 @@ impl HoldReason {
             Self::Creation => "create",
             Self::Update { .. } => "update",
             Self::Deletion | Self::Protected => "delete",
-            Self::MassVanish | Self::Missing | Self::Vanished => "recreate",
+            Self::MassVanish | Self::Missing => "recreate",
             Self::RecurringDrift | Self::EditedFile { .. } => "repair",
         }
     }
@@ -196,7 +194,6 @@ impl HoldReason {
             Self::Creation => Message::CreationHeld,
             Self::Update { reason } => Message::UpdateHeld { reason },
             Self::Missing => Message::MissingHeld,
-            Self::Vanished => Message::VanishedHeld,
             Self::Protected => Message::DeletionProtected,
         }
     }

@@ -8,7 +8,6 @@ use super::driver::{Commit, Driver};
 use super::holds::Asked;
 use crate::client_error::failure;
 use crate::computed::ComputedPlan;
-use crate::conflicts;
 use crate::context::Context;
 use crate::options::Execution;
 use crate::plan::request::PlanRequest;
@@ -61,10 +60,9 @@ impl Attempt for TemplateAttempt<'_> {
             request,
             has_answers,
         } = self;
-        conflicts::require_person(driver.ctx, driver.execution, &request.conflicts)?;
         // An invalid request must fail before any answer is recorded.
         let plan = request.compute(driver.ctx, driver.session).await?;
-        if !*has_answers && !conflicts::are_in(&plan.summary) {
+        if !*has_answers {
             let intent = Intent {
                 destroys: request.destroys_stack(),
                 source: Source::Template {
@@ -101,9 +99,8 @@ pub(super) async fn review(
     question: Option<String>,
 ) -> Outcome<Attempted<()>> {
     let (ctx, session, stack) = (driver.ctx, driver.session, request.stack());
-    let warnings = &plan.summary.warnings;
-    request.warn(ctx, &conflicts::other_warnings(warnings));
-    if !plan.has_changes() && !conflicts::are_in(&plan.summary) {
+    request.warn(ctx, &plan.summary.warnings);
+    if !plan.has_changes() {
         request.record_place(ctx);
         request.link_unchanged(ctx, session, &plan).await?;
         if ctx.is_json() {
@@ -119,9 +116,8 @@ pub(super) async fn review(
     if let Some(warning) = warning_about_template(ctx, session.cluster(), request, deleted).await {
         ctx.note(&warning);
     }
-    let accepted = conflicts::present(ctx, driver.execution, warnings)?;
     (driver.confirm(stack, request.destroys_stack(), question)).await?;
-    (request.submit(driver, plan.summary.plan_id, &plan.resources, accepted)).await
+    (request.submit(driver, plan.summary.plan_id, &plan.resources)).await
 }
 
 impl PlanRequest {
@@ -157,16 +153,12 @@ impl PlanRequest {
     pub async fn confirm_and_apply(mut self, driver: Driver<'_>, question: String) -> Outcome {
         self.options.is_auto_approved = driver.execution.is_approved;
         let plan = self.compute(driver.ctx, driver.session).await?;
-        let warnings = &plan.summary.warnings;
-        self.warn(driver.ctx, &conflicts::other_warnings(warnings));
+        self.warn(driver.ctx, &plan.summary.warnings);
         if plan.has_changes() {
             driver.show(&plan)?;
-        }
-        let accepted = conflicts::present(driver.ctx, driver.execution, warnings)?;
-        if plan.has_changes() || !accepted.is_empty() {
             driver.confirm(self.stack(), false, Some(question)).await?;
         }
-        let submitted = self.submit(driver, plan.summary.plan_id, &plan.resources, accepted);
+        let submitted = self.submit(driver, plan.summary.plan_id, &plan.resources);
         submitted
             .await?
             .map_err(|reason| reason.into_failure(driver.ctx))
@@ -174,7 +166,7 @@ impl PlanRequest {
 
     /// Applies the plan `plan_id`, which the user has seen earlier.
     pub async fn apply(self, driver: Driver<'_>, plan_id: String) -> Outcome {
-        self.submit(driver, plan_id, &[], Vec::new())
+        self.submit(driver, plan_id, &[])
             .await?
             .map_err(|reason| reason.into_failure(driver.ctx))
     }
@@ -186,12 +178,9 @@ impl PlanRequest {
         driver: Driver<'_>,
         plan_id: String,
         resources: &[v1::PreviewResource],
-        accepted_conflicts: Vec<String>,
     ) -> Outcome<Attempted<()>> {
         let (stack, mut submission) = (self.stack(), self.submission.clone());
         submission.plan_id = Some(plan_id);
-        let mut options = self.options.clone();
-        options.accepted_conflicts = accepted_conflicts;
         let commit = Commit {
             own_changes: None,
             has_all_outputs: None,
@@ -201,7 +190,7 @@ impl PlanRequest {
             is_last: true,
         };
         let send = async {
-            let reply = driver.session.cluster().apply(&submission, &options);
+            let reply = driver.session.cluster().apply(&submission, &self.options);
             let reply = status::during(driver.ctx, VERIFYING, reply).await?;
             self.record_place(driver.ctx);
             Ok(reply)

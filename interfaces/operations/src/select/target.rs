@@ -20,7 +20,6 @@ use super::paths::{
 use super::stack_name::default_stack_name;
 use crate::client_error::failure;
 use crate::cluster::Cluster;
-use crate::conflicts;
 use crate::context::Context;
 use crate::local_state::Inputs;
 use crate::options::ChangeOptions;
@@ -135,8 +134,7 @@ impl Target {
 /// Returns the name of the stack that is named after `file`, unless another template has that stack.
 async fn template_stack(ctx: &Context<'_>, client: &dyn Cluster, file: &Path) -> Outcome<String> {
     let name = default_stack_name(ctx.environment, file)?;
-    let conflict = super::template_link::check(ctx, client, &ctx.stack(&name), file).await?;
-    conflicts::refuse(conflict.as_slice())?;
+    super::template_link::check(ctx, client, &ctx.stack(&name), file).await?;
     Ok(name)
 }
 

@@ -2,7 +2,6 @@
 
 mod approval;
 mod concurrency;
-mod conflicts;
 mod discovery;
 mod fakes;
 mod holds;

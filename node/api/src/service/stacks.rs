@@ -27,7 +27,6 @@ use super::{
 use crate::{
     access::{
         disclosure::{Disclosure, authorize_read},
-        identity::Identity,
         permit::{Permit, authorize},
     },
     status::to_status,
@@ -150,10 +149,7 @@ impl Stacks for Api {
         &self,
         mut request: Request<v1::DeleteRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let given = request.get_ref();
-        self.check_may_run(&request, &given.namespace, &given.name)
-            .await?;
-        let caller = Identity::attach(&self.replica, &mut request)?;
+        let caller = crate::access::identity::Identity::attach(&self.replica, &mut request)?;
         let (message, credentials) = on_leader_as_caller!(self, request, delete);
         let (request, name) = (&message.request_id, &message.name);
         let target = parse_target(request, &message.namespace, name, message.base_revision)?;
@@ -182,9 +178,6 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let given = request.get_ref();
-        self.check_may_run(&request, &given.namespace, &given.name)
-            .await?;
         let message = on_leader!(self, request, StacksClient, resume, forward_without_timeout);
         let target = parse_verb_target(&message)?;
         let now = self.replica.stack(&target.namespace, &target.name);
@@ -200,20 +193,16 @@ impl Stacks for Api {
 
     async fn cancel(
         &self,
-        mut request: Request<v1::CancelRequest>,
+        request: Request<v1::CancelRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let (caller, given) = (Permit::from_request(&request)?.caller, request.get_ref());
         if given.rollback {
-            self.check_may_run(&request, &given.namespace, &given.name)
-                .await?;
             self.require_roles_of_stack(&caller, (&given.namespace, &given.name))
                 .await?;
         }
-        let authorship = Identity::attach(&self.replica, &mut request)?.authorship();
         let message = on_leader!(self, request, StacksClient, cancel, forward_without_timeout);
         let target = parse_target(&message.request_id, &message.namespace, &message.name, None)?;
-        let mut target = with_author(&message.by, target)?;
-        target.authorship = authorship;
+        let target = with_author(&message.by, target)?;
         if message.rollback {
             // The Heat API sets both flags. As in Heat, only the cancelled update is then undone.
             let current = self.replica.stack(&target.namespace, &target.name);
@@ -242,14 +231,11 @@ impl Stacks for Api {
 
     async fn rollback(
         &self,
-        mut request: Request<v1::RollbackRequest>,
+        request: Request<v1::RollbackRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let (caller, given) = (Permit::from_request(&request)?.caller, request.get_ref());
-        self.check_may_run(&request, &given.namespace, &given.name)
-            .await?;
         self.require_roles_of_stack(&caller, (&given.namespace, &given.name))
             .await?;
-        let authorship = Identity::attach(&self.replica, &mut request)?.authorship();
         let message = on_leader!(
             self,
             request,
@@ -259,8 +245,7 @@ impl Stacks for Api {
         );
         let (request, name) = (&message.request_id, &message.name);
         let target = parse_target(request, &message.namespace, name, message.base_revision)?;
-        let mut target = with_author(&message.by, target)?;
-        target.authorship = authorship;
+        let target = with_author(&message.by, target)?;
         let rollback = Unplanned::Rollback(message.to_revision);
         self.check_unplanned(&target, rollback).await?;
         let named = message.to_revision.map(Revision);
@@ -273,9 +258,6 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::CheckReply>, Status> {
-        let given = request.get_ref();
-        self.check_may_run(&request, &given.namespace, &given.name)
-            .await?;
         let message = on_leader!(self, request, StacksClient, check, forward_without_timeout);
         self.check_on_leader(&message).await.map(Response::new)
     }
@@ -363,9 +345,6 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let given = request.get_ref();
-        self.check_may_run(&request, &given.namespace, &given.name)
-            .await?;
         let message = on_leader!(
             self,
             request,
@@ -388,9 +367,6 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let given = request.get_ref();
-        self.check_may_run(&request, &given.namespace, &given.name)
-            .await?;
         let (message, credentials) = on_leader_as_caller!(self, request, begin_check);
         let mut target = parse_verb_target(&message)?;
         target.credentials = credentials;
@@ -440,12 +416,8 @@ impl Stacks for Api {
 
     async fn restore_snapshot(
         &self,
-        mut request: Request<v1::SnapshotRequest>,
+        request: Request<v1::SnapshotRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let given = request.get_ref();
-        self.check_may_run(&request, &given.namespace, &given.name)
-            .await?;
-        let authorship = Identity::attach(&self.replica, &mut request)?.authorship();
         let message = on_leader!(
             self,
             request,
@@ -453,7 +425,7 @@ impl Stacks for Api {
             restore_snapshot,
             forward_without_timeout
         );
-        operations::restore_snapshot(self, &message, authorship).await
+        operations::restore_snapshot(self, &message).await
     }
 
     async fn delete_snapshot(
@@ -478,9 +450,6 @@ impl Stacks for Api {
         &self,
         request: Request<v1::ApproveRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let given = request.get_ref();
-        self.check_may_run(&request, &given.namespace, &given.name)
-            .await?;
         let message = on_leader!(self, request, StacksClient, approve);
         self.approve_held(&message).await
     }
@@ -489,9 +458,6 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::CheckReply>, Status> {
-        let given = request.get_ref();
-        self.check_may_run(&request, &given.namespace, &given.name)
-            .await?;
         let message = on_leader!(
             self,
             request,

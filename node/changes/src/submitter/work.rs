@@ -5,7 +5,6 @@
 use std::sync::Arc;
 
 use anneal_definition::Budget;
-use anneal_policy::PolicyScope;
 use anneal_proto::v1;
 use anneal_provider_core::activity::Activity;
 use anneal_resource::sandbox;
@@ -21,24 +20,24 @@ impl Submitter {
     /// reservation and evaluation budget.
     pub(crate) async fn run_job<T: Send + 'static>(
         &self,
-        scope: PolicyScope<'_>,
+        namespace: &str,
         work: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
-        let mut job = self.job_without_submission(scope.namespace);
+        let mut job = self.job_without_submission(namespace);
         job.lane.namespace.clear();
-        self.run(job, scope, None, work).await
+        self.run(job, (namespace, None), work).await
     }
 
-    /// Runs a blocking job for a user's request. The job waits in the queue of its namespace and does
+    /// Runs a blocking job for a user's request. The job waits in the queue of `namespace` and does
     /// not share its budget with other jobs.
     pub async fn run_job_in_namespace<T: Send + 'static>(
         &self,
-        scope: PolicyScope<'_>,
+        namespace: &str,
         work: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
-        let job = self.job_without_submission(scope.namespace);
-        job.claim.set_namespace(scope.namespace);
-        self.run(job, scope, None, work).await
+        let job = self.job_without_submission(namespace);
+        job.claim.set_namespace(namespace);
+        self.run(job, (namespace, None), work).await
     }
 
     /// Runs a blocking job for a submission, in the queue of its namespace. All jobs of the
@@ -60,7 +59,7 @@ impl Submitter {
             has_plugins: header.configuration.is_some(),
         };
         let stack = Some(header.name.clone());
-        self.run(job, PolicyScope::of(header), stack, work).await
+        self.run(job, (&header.namespace, stack), work).await
     }
 
     fn job_without_submission(&self, namespace: &str) -> Job {
@@ -82,8 +81,7 @@ impl Submitter {
     async fn run<T: Send + 'static>(
         &self,
         job: Job,
-        scope: PolicyScope<'_>,
-        stack: Option<String>,
+        (namespace, stack): (&str, Option<String>),
         work: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
         let plan = Arc::clone(&job.plan);
@@ -92,12 +90,12 @@ impl Submitter {
         let turn = plan.unless_cancelled(self.plans.turn(job)).await?;
         plan.unless_cancelled(claim.reserve()).await??;
         let replica = self.replica.clone();
-        let mut compiler = self.compiler(scope.namespace);
+        let mut compiler = self.compiler(namespace);
         if is_for_user {
-            compiler = compiler.under_policy(&replica, scope);
+            compiler = compiler.under_policy(&replica, namespace);
         }
         let compiler = compiler.with_claim(&claim, stack.as_deref());
-        let sandbox = replica.read(|state| sandbox::of_scope(state, scope));
+        let sandbox = replica.read(|state| sandbox::of_namespace(state, namespace));
         let budget = claim.budget(&compiler.limits);
         let activity = plan.activity.clone();
         let mut cancel = CancelOnDrop(Some((budget.clone(), activity.clone())));

@@ -150,11 +150,14 @@ impl Executor {
             if !self.wait_for_lease(&action).await {
                 return;
             }
-            if let Err(reason) = prepared {
-                let result = lock(&self.unprepared).failed(stack, reason, Instant::now());
-                self.report(&action, result, ReportedScope::default());
-                continue;
-            }
+            let _directory = match prepared {
+                Ok(directory) => directory,
+                Err(reason) => {
+                    let result = lock(&self.unprepared).failed(stack, reason, Instant::now());
+                    self.report(&action, result, ReportedScope::default());
+                    continue;
+                }
+            };
             if preflight::has_waited_too_long(&action.assignment, started_at.elapsed()) {
                 let result = outcome::declined(DeclineReason::Expired.to_string());
                 self.report(&action, result, ReportedScope::default());
@@ -201,7 +204,7 @@ impl Executor {
     ) -> ActionResult {
         let progress = Arc::new(CallProgress::new(
             Arc::clone(&self.engine),
-            &request,
+            request.snapshot.assignment.clone(),
             Arc::clone(&guard.wait_tracker),
             scopes.clone(),
             takeover::TaggedObjects::new(self),

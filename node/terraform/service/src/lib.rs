@@ -11,7 +11,6 @@ mod actions;
 mod applied;
 mod archives;
 mod blocks;
-mod caller_inputs;
 mod changed_files;
 mod data_sources;
 mod deferral;
@@ -29,12 +28,10 @@ mod lost_creates;
 mod missing_objects;
 mod namespace;
 mod object_order;
-mod other_accounts;
 mod outdated_reads;
 mod outputs;
 mod partial_destroy;
 mod pin;
-mod plan_phase;
 mod plan_user;
 mod planned_outputs;
 mod problems;
@@ -48,7 +45,6 @@ mod shared_objects;
 mod state_file;
 mod state_import;
 mod stored;
-mod stored_identity;
 mod thread;
 mod tokens;
 mod type_changes;
@@ -74,7 +70,9 @@ use anneal_tf_plan_io::providers::PluginPool;
 pub use crate::interrupted::CallRecords;
 
 use crate::directory::WorkingDirectory;
-pub use crate::directory::{Cleanup, Snapshot, WorkingDirectories};
+pub use crate::directory::{
+    Cleanup, DirectoryInUse, Snapshot, StackProgress, Trimmer, WorkingDirectories,
+};
 use crate::edits::Edit;
 pub use crate::late::{LateInputs, Runs, SharedValues, SharingError};
 use crate::problems::Failure;
@@ -95,6 +93,7 @@ pub struct Configurations {
     pool: PluginPool,
     late: Option<Arc<LateInputs>>,
     peers: Option<Arc<dyn PluginPeers>>,
+    on_upload: Box<dyn Fn() + Send + Sync>,
 }
 
 impl Configurations {
@@ -105,6 +104,7 @@ impl Configurations {
             pool,
             late: None,
             peers: None,
+            on_upload: Box::new(|| ()),
         }
     }
 
@@ -112,6 +112,13 @@ impl Configurations {
     #[must_use]
     pub fn with_peers(mut self, peers: Arc<dyn PluginPeers>) -> Self {
         self.peers = Some(peers);
+        self
+    }
+
+    /// Sets a function to call whenever a plan has written its upload to disk.
+    #[must_use]
+    pub fn on_upload(mut self, listener: impl Fn() + Send + Sync + 'static) -> Self {
+        self.on_upload = Box::new(listener);
         self
     }
 
@@ -152,7 +159,6 @@ impl Configurations {
             )
         };
         let configuration = request.header.configuration.as_ref().ok_or_else(missing)?;
-        caller_inputs::check(request, configuration, &self.settings.host_directory)?;
         if configuration.evaluates_checks {
             let plan = self.in_directory(request, configuration, |run| run.evaluate_checks())?;
             return plan.map(Attempt::Complete);
@@ -212,7 +218,10 @@ impl Configurations {
             .user()
             .map_err(|failure| SubmitError::Argument(failure.message))?;
         if configuration.local_directory.is_empty() {
-            return WorkingDirectory::uploaded(host_directory, request, configuration, waits);
+            let directory =
+                WorkingDirectory::uploaded(host_directory, request, configuration, waits)?;
+            (self.on_upload)();
+            return Ok(directory);
         }
         if !self.settings.allows_local_directory {
             let reason = "this member does not accept `local_directory`; upload the files";
@@ -244,7 +253,6 @@ impl Configurations {
             is_display_only: false,
             import: None,
             reads_planned_outputs: std::cell::Cell::default(),
-            conflicts: std::cell::RefCell::default(),
         }
     }
 }

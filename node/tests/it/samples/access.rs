@@ -1,13 +1,13 @@
-//! Sample commands and rows for access tokens, revoked certificates and limited authors.
+//! Sample commands and rows for access tokens and revoked certificates.
 
 use anneal_statemachine::{
-    access::{Cutoff, Grant, Revocation, Role, Token},
-    command::{Change, CommandKind, Difference, StackOptions},
+    access::{Grant, Revocation, Role, Token},
+    command::CommandKind,
     outcome::Rejection,
     row::{RowKey, RowValue},
 };
 
-use super::{commands::change, digest, request};
+use super::{digest, request};
 
 fn token() -> Token {
     let grant = |role, namespace: Option<&str>| Grant {
@@ -61,24 +61,7 @@ fn certificate() -> Revocation {
 pub(crate) fn commands() -> Vec<(&'static str, CommandKind)> {
     let request = request();
     let create = |token| CommandKind::CreateToken { request, token };
-    let cut_off = |cutoff: Cutoff| CommandKind::RevokeCertificate {
-        request,
-        certificate: cutoff.revocation(1_700_000_000_000, "earlier".into(), None),
-    };
-    let difference = Difference {
-        options: Some(StackOptions {
-            has_limited_author: true,
-            ..StackOptions::default()
-        }),
-        ..Difference::default()
-    };
     vec![
-        ("cut_off_all_certificates", cut_off(Cutoff::All)),
-        ("cut_off_client_certificates", cut_off(Cutoff::Clients)),
-        (
-            "create_by_limited_author",
-            CommandKind::ChangeStack(change(Change::Create { difference })),
-        ),
         ("create_token", create(token())),
         ("create_planner_token", create(planner_token())),
         ("create_token_that_lasts", create(non_expiring_token())),

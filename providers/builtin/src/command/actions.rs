@@ -161,10 +161,7 @@ impl CommandProvider {
         // If `update` fails, the object has not been adopted. `LeftBehind` would tell the engine to
         // delete the object as a partial create, so report that nothing was done instead.
         let changed = changed.map_err(|failure| match failure.verdict {
-            FailureEffect::LeftBehind(_) => Failure {
-                verdict: FailureEffect::NothingDone,
-                ..failure
-            },
+            FailureEffect::LeftBehind(_) => Failure::nothing_done(failure.class, failure.message),
             _ => failure,
         })?;
         record_owner(ctx, &spec, &id);
@@ -213,8 +210,8 @@ impl CommandProvider {
         if before != Before::Absent {
             RECORDS.remove(ctx);
         }
-        if spec.delete.is_none() || spec.idempotent {
-            return spec.unless_idempotent(failure);
+        if spec.delete.is_none() {
+            return failure;
         }
         // A `delete` command shows that `create` makes an object, which a retry could duplicate.
         let message = format!(
@@ -321,9 +318,7 @@ impl CommandProvider {
                 ..applied.clone()
             };
             let unfinished = unfinished.to_object(physical_id, before);
-            let failure = command_failure("update", spec, &ended, Some(unfinished));
-            // `read` only shows that the object exists, and not how far `update` has got.
-            return Err(spec.unless_idempotent(failure));
+            return Err(command_failure("update", spec, &ended, Some(unfinished)));
         }
         let mut attributes = before;
         attributes.extend(attributes_of(&ended));
@@ -375,11 +370,12 @@ impl CommandProvider {
         }
         // Many `delete` commands fail if the object is already gone. Treat the failure as success
         // if `read` confirms the absence.
-        let found = match spec.effective_read() {
-            Some(_) => self.run_read(ctx, &spec, prior).await.ok(),
-            None => None,
-        };
-        if matches!(found, Some(ReadOutcome::Absent)) {
+        if spec.effective_read().is_some()
+            && matches!(
+                self.run_read(ctx, &spec, prior).await,
+                Ok(ReadOutcome::Absent)
+            )
+        {
             release_ownership(ctx, &spec, prior.physical_id);
             RECORDS.remove(ctx);
             ctx.remark(&format!(
@@ -398,11 +394,7 @@ impl CommandProvider {
         } else {
             failure.message
         };
-        let failure = Failure::left_behind(failure.class, object, message);
-        if matches!(found, Some(ReadOutcome::Exists(_))) {
-            return Err(failure);
-        }
-        Err(spec.unless_idempotent(failure))
+        Err(Failure::left_behind(failure.class, object, message))
     }
 
     /// Runs the `applied` delete, its edited form, or both.

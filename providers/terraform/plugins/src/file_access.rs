@@ -201,9 +201,8 @@ impl FileAccess {
 
     fn outside(&self) -> io::Error {
         let message = format!(
-            "namespace {0} forbids files outside the uploaded configuration (rule host-access); \
-             move the file into the configuration's directory, or ask a cluster administrator to \
-             run `anneal namespace set {0} --user UID --host-access allow`",
+            "the policy of namespace {} forbids files outside the uploaded configuration (rule \
+             host-access); move the file into the configuration's directory",
             self.sandbox.namespace().unwrap_or_default()
         );
         io::Error::new(ErrorKind::PermissionDenied, message)

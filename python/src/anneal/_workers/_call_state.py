@@ -30,13 +30,13 @@ class Origin(str, enum.Enum):
     SHARED = "shared"
     """Another step of the flow created the object."""
     REUSED = "reused"
-    """The object is, or may be, older than the step, which ran successfully."""
+    """The object is older than the step, which ran successfully."""
     ADOPTED = "adopted"
-    """The object is, or may be, older than the step, and only `read` has reported it."""
+    """The object is older than the step, which counts as complete only because of `read`."""
 
     @property
     def is_older(self) -> bool:
-        """Whether the flow is not known to have created the object."""
+        """Whether the flow did not create the object."""
         return self in (Origin.REUSED, Origin.ADOPTED)
 
 

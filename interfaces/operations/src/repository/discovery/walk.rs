@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use anneal_report::exit::{Failure, Outcome};
 use anneal_tf_workdir::tree::{Content, Listing};
 
-use crate::roots_file::{FILE_NAME, Paths, RootsFile};
+use super::file::{FILE_NAME, RootsFile};
+use super::paths::Paths;
 
 /// The result of a walk. Each list is sorted.
 #[derive(Debug, Default)]

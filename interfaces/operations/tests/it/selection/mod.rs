@@ -2,5 +2,4 @@
 
 mod arguments;
 mod directories;
-mod remotes;
 mod templates;

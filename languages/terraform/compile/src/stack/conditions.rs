@@ -1,5 +1,4 @@
-//! Compiles preconditions, postconditions and validations that depend on managed resources, or that
-//! the plan cannot decide, for example because they call `timestamp`.
+//! Compiles preconditions, postconditions and validations that depend on managed resources.
 //!
 //! Such conditions are checked during the apply by generated resources, which fail if a condition
 //! is false. The plan has already checked all other conditions.

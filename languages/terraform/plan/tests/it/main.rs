@@ -4,7 +4,6 @@ mod deferral;
 mod deprecations;
 mod fake;
 mod harness;
-mod late;
 mod limits;
 mod modes;
 mod providers;

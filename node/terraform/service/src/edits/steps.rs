@@ -105,7 +105,6 @@ impl Steps {
                 is_outdated: false,
                 read: None,
                 import: None,
-                clears_taint: false,
             })
         });
         instances.collect()

@@ -256,7 +256,6 @@ fn link_actions(entries: &[Entry<'_>], changes: &mut Changes) {
             is_outdated: false,
             read: None,
             import: None,
-            clears_taint: false,
         });
     }
 }

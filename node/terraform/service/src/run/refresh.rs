@@ -72,7 +72,6 @@ fn add_drift(
         is_outdated: false,
         read: None,
         import: None,
-        clears_taint: false,
     };
     if drift.action == Action::Delete {
         changes.retained.remove(&stored.name);

@@ -94,13 +94,7 @@ impl Run {
 
         let fresh = self.cluster.dir().join(format!("restored-{}", now_us()));
         let directory = fresh.to_string_lossy();
-        let restore = [
-            "restore",
-            &file,
-            "--data-dir",
-            &directory,
-            "--keep-certificates",
-        ];
+        let restore = ["restore", &file, "--data-dir", &directory];
         let begun = self.rebootstrap_cluster(&restore).await?;
         let rebootstrap = Rebootstrap {
             at_us: self.await_provider_calls().await,

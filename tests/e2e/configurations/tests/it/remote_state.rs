@@ -68,15 +68,7 @@ fn local_state_of_another_directory_replaces_its_state_file() {
 fn apply_sibling(project: &Project, name: &str, source: &str, args: &[&str]) {
     project.write(&format!("../{name}/main.tf"), source);
     let directory = format!("../{name}");
-    // The backends of these tests only identify a stack, and must not be contacted.
-    let apply = [
-        "apply",
-        "--yes",
-        "--start-empty",
-        "--publish-state=false",
-        &directory,
-    ];
-    project.ok(&[&apply, args].concat());
+    project.ok(&[&["apply", "--yes", "--start-empty", &directory], args].concat());
 }
 
 /// Applies a template to the stack `name`.

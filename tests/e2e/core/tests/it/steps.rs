@@ -63,7 +63,6 @@ test_files! {
     test_async_steps,
     test_dynamic_flows,
     test_errors,
-    test_failed_steps,
     test_flows,
     test_fork,
     test_http2,

@@ -2,7 +2,6 @@
 
 mod changes;
 mod entry_points;
-mod limited_authors;
 mod limits;
 mod scheduling;
 

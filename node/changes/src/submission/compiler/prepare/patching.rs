@@ -63,11 +63,7 @@ impl Compiler {
             parameters: &request_parameters(header),
             files: &received.files,
         })?;
-        let mut options = difference::merge_template_options(
-            header.options,
-            current_stack.options.clone(),
-            stored,
-        );
+        let mut options = difference::merge_options(header.options, current_stack.options.clone());
         options.tags = difference::merge_tags(header.tags.as_ref(), options.tags)?;
         let mut difference = Difference {
             options: Some(options).filter(|options| *options != current_stack.options),
@@ -170,11 +166,7 @@ impl Compiler {
             deleting: current_stack.deleting,
             converged: stored.is_converged(current_stack.id),
         };
-        let options = difference::merge_template_options(
-            header.options,
-            current_stack.options.clone(),
-            stored,
-        );
+        let options = difference::merge_options(header.options, current_stack.options.clone());
         self.compile_and_diff(stored, &given, &before, Some(current_stack), options)
     }
 }
