@@ -20,8 +20,11 @@ binary=$root/usr/bin/anneal
 install -D -m 644 packaging/anneal.service "$root/usr/lib/systemd/system/anneal.service"
 mkdir -p "$root/etc/anneal" "$root/DEBIAN"
 "$binary" config example | sed 's|^#data-dir = .*|data-dir = "/var/lib/anneal/member"|' >"$root/etc/anneal/anneal.toml"
-echo /etc/anneal/anneal.toml >"$root/DEBIAN/conffiles"
-for script in postinst prerm postrm; do install -m 755 "packaging/debian/$script" "$root/DEBIAN/$script"; done
+# Both files may hold credentials, and the programs of every namespace can read what is world-readable.
+chmod 600 "$root/etc/anneal/anneal.toml"
+install -D -m 600 packaging/debian/default "$root/etc/default/anneal"
+printf '%s\n' /etc/anneal/anneal.toml /etc/default/anneal >"$root/DEBIAN/conffiles"
+for script in preinst postinst prerm postrm; do install -m 755 "packaging/debian/$script" "$root/DEBIAN/$script"; done
 
 version=$("$binary" version | cut -d' ' -f2)-${REVISION:-1}
 maintainer=${MAINTAINER:-$(git log -1 --format='%an <%ae>' 2>/dev/null || echo 'Anneal <root@localhost>')}

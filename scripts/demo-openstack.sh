@@ -79,7 +79,7 @@ echo "pid $member"
 
 say "Create a network, a router, a port, a security group, a key pair, a server and a floating IP"
 made=yes
-run apply "${flags[@]}" --observe-interval 2s
+run apply "${flags[@]}" --drift heal --observe-interval 2s
 list server
 
 say "Apply the same template again: no changes and no cloud API calls are needed"

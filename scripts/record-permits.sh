@@ -55,6 +55,7 @@ with anneal.flow("retried") as flow:
     result = flaky()
 assert flow.wait()[result] == 7
 END
+  ok namespace set flows --host-access allow
   "$anneal" token create worker --role operator --namespace flows --expires never >worker.token 2>/dev/null
   ANNEAL_NAMESPACE=flows PYTHONPATH=$repository/python/src as worker "$python" -B flow.py 2>>log
 }
@@ -96,7 +97,7 @@ permitted() { # unused permits of a submission without a plan, and of a drift re
   pause_and_unblock submitted
 
   { echo resources:; command_resource repaired data 1 ''; } | template repaired
-  ok apply repaired.yaml --yes --wait=60s
+  ok apply repaired.yaml --yes --wait=60s --drift heal
   ok stack pause repaired
   rm "$world"/repaired-data.*
   may_fail stack check repaired

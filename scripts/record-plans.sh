@@ -156,7 +156,7 @@ END
 holds() { # drift repairs that were approved, and one that is still held
   local n
   { echo resources:; for n in 1 2 3 4 5; do command_resource vanished "r$n" 1 ''; done; } | template vanished
-  put vanished
+  put vanished --drift heal
   rm "$world"/vanished-*
   may_fail stack check vanished
   await shows vanished '.held == 5'
@@ -168,6 +168,7 @@ holds() { # drift repairs that were approved, and one that is still held
 resources:
   port:
     type: Anneal::Command
+    drift: heal
     properties:
       create: 'file=\$(mktemp $world/held-port.XXXX); echo "{\"value\": 1}" >\$file; echo "{\"id\": \"\${file##*.}\"}"'
       read: 'ls $world/held-port.* || exit 1'

@@ -87,8 +87,8 @@ END
   put values -p secret=opened
   ok --namespace other up values -f values.yaml -p secret=else
   for n in $(seq 2 130); do ok stack patch values -p n=$n; done
-  ok stack rollback values --to 100 --wait=60s
-  ok stack rollback values --to 130 --wait=60s
+  ok stack rollback values --to 100 --yes --wait=60s
+  ok stack rollback values --to 130 --yes --wait=60s
   put values -p secret=opened -p n=5
   put values -p secret=opened -p n=5
   may_fail stack patch values -p n=6 --base-revision 1
@@ -258,7 +258,7 @@ END
   sed -i 's/old_name/new_name/' managed.yaml; echo 'moved: { old_name: new_name }' >>managed.yaml
   put managed
   ok resource mark managed new_name --reason leaked --wait=60s
-  ok stack abandon managed --wait=60s
+  ok stack abandon managed --yes --wait=60s
   rm "$world/found" "$world/foreign"
   template row <<'END'
 resources:

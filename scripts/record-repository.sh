@@ -9,7 +9,6 @@ issuer() { # an active key, a key that is only published, and a stack that saves
   ok cluster issuer enable https://issuer.invalid --token-lifetime 10m
   ok cluster issuer rotate
   ok namespace credentials set issued service --audience recorded --apply-env 'SERVICE_TOKEN={token}'
-  ok namespace credentials set issued service --audience other --stacks 'other-*'
   ok namespace credentials set issued unused --audience unused
   ok namespace credentials unset issued unused
   configuration tf-issued <<END
@@ -20,6 +19,7 @@ resource "terraform_data" "login" {
 }
 END
   ok apply tf-issued --yes --wait=120s
+  ok namespace credentials set issued service --audience other --stacks 'other-*'
   "$anneal" cluster issuer show -o json >issuer.json
   "$anneal" namespace credentials list issued -o json >rules.json
   ok cluster issuer export keys
@@ -95,7 +95,7 @@ local_state() {
 
 record_repository() {
   begin_directory repository
-  for name in author reviewer; do "$anneal" token create $name --role operator --namespace default --expires never >$name.token 2>/dev/null; done
+  for name in author reviewer; do "$anneal" token create $name --role operator --expires never >$name.token 2>/dev/null; done
   for history in issuer roots standing_read local_state; do echo "$history" >&2; $history; stop; serve; done
   stop
   build_future_clock; LD_PRELOAD=$root/future.so serve

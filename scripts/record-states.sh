@@ -30,7 +30,7 @@ terraform_stack() { # STACK: writes a configuration, its object, and a state wit
 
 imported() { # a stack that imported its backend's state, and does not publish
   terraform_stack tf-imported
-  ok apply tf-imported --yes --wait=120s --import-state
+  ok apply tf-imported --yes --wait=120s --import-state --publish-state=false
 }
 
 published() { # a publication that is current, and another that a foreign write has stopped

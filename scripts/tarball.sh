@@ -39,7 +39,8 @@ if [ $product = anneal ]; then
   sed 's|/usr/bin/anneal|/usr/local/bin/anneal|' packaging/anneal.service >"$root/anneal.service"
   "$anneal" config example | sed 's|^#data-dir = .*|data-dir = "/var/lib/anneal/member"|' >"$root/anneal.toml"
   cat >>"$root/README" <<END
-  install -D -m 644 anneal.toml /etc/anneal/anneal.toml
+  install -D -m 600 anneal.toml /etc/anneal/anneal.toml
+  (umask 077; touch /etc/default/anneal)
   install -m 644 anneal.service /etc/systemd/system/
   systemctl enable --now anneal
 END

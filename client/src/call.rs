@@ -169,6 +169,13 @@ impl Caller {
                         self.set_preferred_endpoint(address);
                         return Ok(value);
                     }
+                    // Another user may have taken the port of a member that is down. The other
+                    // members can still serve the call, or tell the outcome of an earlier attempt.
+                    Err(AttemptError::Final(Error::Endpoints(error)))
+                        if self.addresses.len() > 1 || maybe_applied =>
+                    {
+                        attempts.record(&address, error.to_string(), false);
+                    }
                     Err(AttemptError::Final(error)) => {
                         // A member refuses an argument without the log, where an earlier attempt
                         // may still be waiting for its commit.

@@ -156,8 +156,9 @@ impl ClientBuilder {
         self
     }
 
-    /// Authenticates every call with a bearer token. The token is sent only over TLS or to a
-    /// loopback address.
+    /// Authenticates every call with a bearer token. The token is sent only over TLS, or to a
+    /// loopback address that belongs to root, this process's user, the packaged service, or a user
+    /// that the variable `ANNEAL_MEMBER_USER` names.
     ///
     /// # Errors
     ///

@@ -2,14 +2,16 @@
 
 use std::{net::IpAddr, time::Duration};
 
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
 use tonic::{
     Request, Status,
     metadata::{Ascii, MetadataValue},
     service::{Interceptor, interceptor::InterceptedService},
-    transport::{Channel, ClientTlsConfig, Endpoint},
+    transport::{Channel, ClientTlsConfig, Endpoint, Uri},
 };
 
-use crate::token::SharedToken;
+use crate::{listener, token::SharedToken};
 
 /// Timeout for establishing a connection, after which the next endpoint is tried.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -38,6 +40,17 @@ pub enum EndpointError {
         address: String,
         /// The reason why the settings were rejected.
         why: String,
+    },
+    /// Without TLS, the token would go to another Unix user's process on a loopback address.
+    #[error(
+        "the token was not sent, because {address} has no TLS and belongs to the Unix user with id \
+         {user}: if that user runs the member, set ANNEAL_MEMBER_USER={user}"
+    )]
+    UntrustedListener {
+        /// The endpoint's address.
+        address: String,
+        /// The id of the user who listens there.
+        user: u32,
     },
 }
 
@@ -119,15 +132,35 @@ pub(crate) fn connect_lazy(
     tls: Option<&ClientTlsConfig>,
     headers: &Headers,
 ) -> Result<Connection, EndpointError> {
-    if headers.token.is_some() && tls.is_none() && !is_loopback(address) {
+    let exposes_token = headers.token.is_some() && tls.is_none();
+    if exposes_token && !is_loopback(address) {
         return Err(EndpointError::Tls {
             address: address.to_owned(),
             why: "tokens are sent only over TLS or to a loopback address; pass --tls-ca to enable TLS"
                 .to_owned(),
         });
     }
-    let channel = channel(address, tls)?;
+    let endpoint = endpoint(address, tls)?;
+    let channel = if exposes_token {
+        let address = address.to_owned();
+        let connect = move |_: Uri| connect_to_trusted_user(address.clone());
+        endpoint.connect_with_connector_lazy(tower::service_fn(connect))
+    } else {
+        endpoint.connect_lazy()
+    };
     Ok(InterceptedService::new(channel, headers.clone()))
+}
+
+/// Sends nothing before the check. Each reconnection is checked, because the port can change hands.
+async fn connect_to_trusted_user(
+    address: String,
+) -> Result<TokioIo<TcpStream>, Box<dyn std::error::Error + Send + Sync>> {
+    let stream = TcpStream::connect(&address).await?;
+    stream.set_nodelay(true)?;
+    match listener::untrusted_user(&stream).await? {
+        Some(user) => Err(EndpointError::UntrustedListener { address, user }.into()),
+        None => Ok(TokioIo::new(stream)),
+    }
 }
 
 pub(crate) fn is_loopback(address: &str) -> bool {
@@ -139,7 +172,7 @@ pub(crate) fn is_loopback(address: &str) -> bool {
     host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
 }
 
-fn channel(address: &str, tls: Option<&ClientTlsConfig>) -> Result<Channel, EndpointError> {
+fn endpoint(address: &str, tls: Option<&ClientTlsConfig>) -> Result<Endpoint, EndpointError> {
     let scheme = if tls.is_some() { "https" } else { "http" };
     let malformed = |_| EndpointError::Malformed(address.to_owned());
     let mut endpoint = Endpoint::from_shared(format!("{scheme}://{address}"))
@@ -157,7 +190,7 @@ fn channel(address: &str, tls: Option<&ClientTlsConfig>) -> Result<Channel, Endp
                 why: root_cause(&error),
             })?;
     }
-    Ok(endpoint.connect_lazy())
+    Ok(endpoint)
 }
 
 /// Returns the message of the root cause, which is more specific than the errors that wrap it.

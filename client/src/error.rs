@@ -93,7 +93,7 @@ fn format_attempts(attempts: &[Attempt]) -> String {
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The endpoint list is invalid.
+    /// The endpoint list is invalid, or an endpoint must not receive the token.
     #[error(transparent)]
     Endpoints(#[from] EndpointError),
     /// The stack, resource or member does not exist.
@@ -181,6 +181,9 @@ pub(crate) enum AttemptError {
 
 /// Classifies a gRPC status, which may originate from a member or from the transport.
 pub(crate) fn classify_status(status: &Status) -> AttemptError {
+    if let Some(error) = find_cause::<EndpointError>(status) {
+        return AttemptError::Final(error.clone().into());
+    }
     let detail = v1::ErrorDetail::decode(status.details()).unwrap_or_default();
     let refusal = || Refusal {
         code: status.code(),
@@ -238,14 +241,12 @@ fn retryable(status: &Status, detail: &v1::ErrorDetail) -> AttemptError {
 
 /// Returns whether the connection was never established, in which case the request was not sent.
 fn never_connected(status: &Status) -> bool {
-    let mut source = std::error::Error::source(status);
-    while let Some(error) = source {
-        if error.is::<tonic::ConnectError>() {
-            return true;
-        }
-        source = error.source();
-    }
-    false
+    find_cause::<tonic::ConnectError>(status).is_some()
+}
+
+fn find_cause<E: std::error::Error + 'static>(status: &Status) -> Option<&E> {
+    let first = std::error::Error::source(status);
+    std::iter::successors(first, |&error| error.source()).find_map(|error| error.downcast_ref())
 }
 
 /// Returns the root cause of a status, falling back to its message and then to the description of

@@ -47,9 +47,18 @@ impl Client {
     ///
     /// Returns an error if the stack does not exist.
     pub async fn newest_event(&self, stack: &StackName) -> Result<Option<v1::Event>, crate::Error> {
+        Ok(self.newest_events(stack, 1).await?.into_iter().next())
+    }
+
+    /// Returns up to `limit` events of a stack, newest first.
+    pub(crate) async fn newest_events(
+        &self,
+        stack: &StackName,
+        limit: u32,
+    ) -> Result<Vec<v1::Event>, crate::Error> {
         let request = v1::ListEventsRequest {
             stack: Some(stack.reference(Read::default())),
-            page_size: 1,
+            page_size: limit,
             newest_first: true,
             ..Default::default()
         };
@@ -57,7 +66,7 @@ impl Client {
             let request = request.clone();
             async move { events_stub(channel).list(request).await }
         });
-        Ok(reply.await?.events.into_iter().next())
+        Ok(reply.await?.events)
     }
 
     /// Streams a stack's events in order, without gaps or duplicates, even if members fail.

@@ -20,6 +20,15 @@ use crate::{
 /// How long `FlowHandle::cancel` waits for cancelled steps to stop. After this time, `cancel`
 /// requests the rollback anyway, and the cluster waits for the remaining steps.
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The id of the signal with which `FlowHandle::cancel` announces that a rollback will follow its
+/// pause. The signal has no name, so no wait receives it. The Python package uses the same id.
+const ROLLBACK_SIGNAL_ID: &str = "anneal:rollback";
+/// How long `FlowHandle::wait` waits for an announced rollback, which normally follows within
+/// seconds. After this time, the client that announced the rollback is presumed dead.
+const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(60);
+/// Number of events that are searched for the announcement. Only the events of interrupted steps
+/// follow it.
+const MAX_EVENTS_AFTER_ANNOUNCEMENT: u32 = 1_000;
 
 /// A template resource that sleeps or waits for a signal. A wait occupies no worker, and keeps its
 /// deadline across restarts. The `result` attribute holds the signal's payload.
@@ -182,17 +191,50 @@ impl FlowHandle {
     pub async fn wait(&self) -> Result<FlowOutcome, Error> {
         let mut watch = Watch::new(self.client.clone(), self.stack.clone(), From::Now, true);
         loop {
-            match watch.next().await {
-                Ok(Some(WatchItem::Stack { stack, .. })) => {
-                    if let Some(outcome) = FlowOutcome::of(stack) {
-                        return Ok(outcome);
+            let Some(stack) = next_snapshot(&mut watch).await? else {
+                return Ok(FlowOutcome::Deleted);
+            };
+            let is_paused = stack.paused;
+            let revision = stack.revision;
+            let Some(outcome) = FlowOutcome::of(stack) else {
+                continue;
+            };
+            // This process may be the only worker that can undo the steps of a cancelled flow.
+            if !is_paused || !self.is_rollback_due(revision).await {
+                return Ok(outcome);
+            }
+            let rollback = async {
+                while let Some(stack) = next_snapshot(&mut watch).await? {
+                    if !stack.paused || stack.revision != revision {
+                        return Ok(FlowOutcome::of(stack));
                     }
                 }
-                Ok(None) | Err(Error::NotFound(_)) => return Ok(FlowOutcome::Deleted),
-                Ok(Some(_)) | Err(Error::Unavailable(_)) => {}
-                Err(error) => return Err(error),
+                Ok::<_, Error>(Some(FlowOutcome::Deleted))
+            };
+            let ended = tokio::time::timeout(ROLLBACK_TIMEOUT, rollback).await;
+            if let Some(outcome) = ended.unwrap_or(Ok(Some(outcome)))? {
+                return Ok(outcome);
             }
         }
+    }
+
+    /// Returns whether a rollback of the paused `revision` is announced, or has already started.
+    async fn is_rollback_due(&self, revision: u64) -> bool {
+        let events = self
+            .client
+            .newest_events(&self.stack, MAX_EVENTS_AFTER_ANNOUNCEMENT);
+        // Without the events, the pause is the last known state.
+        let events = events.await.unwrap_or_default();
+        let mut recent = events
+            .iter()
+            .take_while(|event| event.revision >= revision && event.kind != "resumed");
+        recent.any(|event| {
+            let signal = event
+                .arguments
+                .get("id")
+                .filter(|id| *id == ROLLBACK_SIGNAL_ID);
+            event.revision > revision || (event.kind == "signalled" && signal.is_some())
+        })
     }
 
     /// Cancels the workflow's current run, and starts undoing the steps of that run.
@@ -225,6 +267,17 @@ impl FlowHandle {
     /// Pauses the workflow and cancels its running steps. Call this before a rollback, which would
     /// otherwise wait for those steps to finish.
     async fn interrupt_steps(&self) -> Result<(), Error> {
+        let inbox = ResourceName::new(self.stack.clone(), "");
+        let request = RequestId::fresh();
+        let announced = self
+            .client
+            .signal_resource(&request, &inbox, ROLLBACK_SIGNAL_ID, "");
+        // A refusal, as by a full inbox, must not make a flow impossible to cancel.
+        if let Err(error) = announced.await
+            && error.refusal().is_none()
+        {
+            return Err(error);
+        }
         let request = RequestId::fresh();
         let reply = self.client.cancel(&request, &self.stack, false).await?;
         let mut follow = self.client.follow(&self.stack, Goal::Quiet, reply.index);
@@ -243,5 +296,17 @@ impl FlowHandle {
             .signal_stack(&request, &self.stack, name, &payload)
             .await?;
         Ok(())
+    }
+}
+
+/// Returns the next state of the watched flow, or `None` if the flow is gone.
+async fn next_snapshot(watch: &mut Watch) -> Result<Option<Box<v1::Stack>>, Error> {
+    loop {
+        match watch.next().await {
+            Ok(Some(WatchItem::Stack { stack, .. })) => return Ok(Some(stack)),
+            Ok(None) | Err(Error::NotFound(_)) => return Ok(None),
+            Ok(Some(_)) | Err(Error::Unavailable(_)) => {}
+            Err(error) => return Err(error),
+        }
     }
 }

@@ -60,6 +60,7 @@ mod flow;
 mod follow;
 mod issued_credentials;
 mod issuer;
+mod listener;
 mod name;
 mod namespaces;
 mod pages;
@@ -76,7 +77,7 @@ mod watch;
 mod webhooks;
 pub mod worker;
 
-pub use anneal_proto::{codes, snapshot_stack, v1};
+pub use anneal_proto::{codes, conflict, snapshot_stack, v1};
 
 pub use client::{Client, ClientBuilder};
 pub use configuration::{ConfigurationPlan, ConfigurationRequest};

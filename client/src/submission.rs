@@ -120,6 +120,8 @@ pub struct PlanOptions {
     /// providers run. They are sent only over TLS or to a loopback address, and are never stored.
     /// Any other submission refuses them.
     pub credentials: Option<v1::PassedCredentials>,
+    /// The codes of the plan's [conflicts](crate::conflict) that a person has accepted.
+    pub accepted_conflicts: Vec<String>,
 }
 
 // Prost does not derive `Eq` for the credentials, although they hold only text and bytes.
@@ -212,6 +214,7 @@ impl Submission {
         v1::SubmitHeader {
             configuration: None,
             grants: Vec::new(),
+            has_limited_author: false,
             request_id: self.request_id.as_str().to_owned(),
             namespace: self.stack.namespace.clone(),
             name: self.stack.name.clone(),
@@ -250,8 +253,10 @@ impl Submission {
             planned_sources: Vec::new(),
             seals_outputs: false,
             sealed_sources: Vec::new(),
+            keeps_secrets_of: Vec::new(),
             is_auto_approved: plan.is_auto_approved,
             reports_progress: false,
+            accepted_conflicts: plan.accepted_conflicts.clone(),
         }
     }
 

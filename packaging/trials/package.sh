@@ -24,7 +24,12 @@ start() {
 }
 stop() { kill "$member"; wait "$member"; }
 
-dpkg -i "$package"
+# The operator's own environment file is kept without a question, and becomes private.
+echo ANNEAL_LOG=info >/etc/default/anneal
+dpkg -i "$package" </dev/null
+[ "$(cat /etc/default/anneal)" = ANNEAL_LOG=info ]
+[ "$(stat -c %a /etc/default/anneal /etc/anneal/anneal.toml | sort -u)" = 600 ]
+[ "$(dpkg-deb -c "$package" | grep -c '^-rw------- root/root .* \./etc/')" = 2 ]
 grep -q '^RocksDB ' /usr/share/doc/anneal/THIRD-PARTY-NOTICES.txt
 grep -q '"RocksDB"' /usr/share/doc/anneal/sbom.cdx.json
 bash "$1/tutorial.sh"
@@ -48,4 +53,5 @@ dpkg --remove anneal
 [ ! -e /usr/bin/anneal ]
 [ -d /var/lib/anneal/member ]
 dpkg --purge anneal
+[ ! -e /etc/default/anneal ]
 [ ! -e /var/lib/anneal ] && [ ! -e /etc/anneal ]

@@ -44,6 +44,7 @@ message_codes! {
     STACK_PAUSED = "stack_paused",
     STACK_TIMED_OUT = "stack_timed_out",
     UNHEALTHY = "unhealthy",
+    VANISHED_HELD = "vanished_held",
     WAIT_CONDITION_FAILED = "wait_condition_failed",
     WAIT_CONDITION_TIMED_OUT = "wait_condition_timed_out",
 }
@@ -58,6 +59,7 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
         revision."),
     ("busy", "The member is temporarily overloaded, for example out of connections or memory."),
     ("cluster_before_works", "The cluster cannot be resumed while the cluster that it was restored from is still running."),
+    ("conflict", "A fact contradicts the change. The error lists each conflict and its way out."),
     ("dangling_reference", "A resource depends on a resource that does not exist."),
     ("deleting", "The stack is being deleted."),
     ("duplicate_resource", "A change lists the same resource twice."),

@@ -1,11 +1,13 @@
 //! Protobuf definitions for the client API, engine and peer traffic, and the durable log format.
 //!
-//! Every public module except [`codes`] is generated from `proto/proto/*.proto`, where each message is
-//! documented. This crate does not depend on the state machine: crates that use both convert
-//! between the types themselves.
+//! Every public module except [`codes`] and [`conflict`] is generated from `proto/proto/*.proto`,
+//! where each message is documented. This crate does not depend on the state machine: crates that
+//! use both convert between the types themselves.
 
+mod caller_inputs;
 pub mod codes;
 mod configuration;
+pub mod conflict;
 #[doc(hidden)]
 pub mod link;
 #[doc(hidden)]

@@ -226,7 +226,7 @@ def test_invalid_map_is_rejected() -> None:
 def test_drift_adds_items_but_only_a_run_removes_them(anneal_member: Any) -> None:
     inbox = ["a"]
 
-    @anneal.step(read=lambda listed: listed == inbox)
+    @anneal.step(read=lambda listed: listed == inbox, stateful=False)
     def watch_inbox() -> list[str]:
         return list(inbox)
 

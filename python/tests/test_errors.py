@@ -2,6 +2,7 @@
 
 import pickle
 
+import pytest
 from support import Sandbox
 
 import anneal
@@ -26,6 +27,34 @@ def test_step_that_hides_a_step_of_another_class_warns(sandbox: Sandbox) -> None
         """
     (warning,) = sandbox.run(sandbox.write("app.py", program)).stderr.splitlines()
     assert "calls of Billing.process will run Shipping.process" in warning
+
+
+class Billing:
+    @anneal.step
+    @staticmethod
+    def process(cents: int) -> int:
+        return cents
+
+
+class Shipping:
+    @anneal.step
+    @staticmethod
+    def process(parcels: int) -> int:
+        return parcels
+
+
+def test_call_of_a_hidden_step_is_rejected() -> None:
+    with anneal.flow("order", start=False):
+        Shipping.process(1)
+        with pytest.raises(TypeError, match=r"Billing\.process would run Shipping\.process"):
+            Billing.process(1)
+
+
+def test_int_parameter_rejects_a_fraction_but_not_a_whole_float() -> None:
+    with anneal.flow("order", start=False):
+        Shipping.process(2.0)
+        with pytest.raises(TypeError, match="found a fraction"):
+            Shipping.process(2.5)
 
 
 def test_misspelt_endpoints_cause_a_warning(sandbox: Sandbox) -> None:

@@ -669,16 +669,6 @@ class Flows(unittest.TestCase):
         with self.assertRaisesRegex(TypeError, "continue, stop, undo, not 'rollback'"):
             anneal.flow("wrong", on_failure="rollback")
 
-    def test_missing_result_key_fails_producing_step(self) -> None:
-        with anneal.flow("parts", on_failure="undo") as flow:
-            cloud.echo(cloud.make_box(1)["idd"])
-        with self.assertRaisesRegex(anneal.StepFailed, "another step uses 'idd', but the result has only the keys id, kind"):
-            flow.wait(TIMEOUT_SECONDS)
-        assert objects() == []
-        with anneal.flow("parts", on_failure="undo") as flow:
-            cloud.echo(cloud.make_box(1)["id"])
-        flow.wait(TIMEOUT_SECONDS)
-
     def test_partial_result_is_undone(self) -> None:
         with anneal.flow("partial", on_failure="undo") as flow:
             cloud.fail_after_partial()

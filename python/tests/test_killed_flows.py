@@ -146,9 +146,10 @@ def test_crash_does_not_make_an_older_object_the_flows_own(sandbox: Sandbox, ann
     source = """
         import os, sys, anneal
 
-        @anneal.step(read=lambda name: os.path.exists(name), undo=lambda name: os.rmdir(name))
+        @anneal.step(read=lambda name: os.path.exists(name), undo=lambda name: os.rmdir(name), timeout=600)
         def directory(name):
             os.makedirs(name, exist_ok=True)
+            print(name, file=open("calls", "a"), flush=True)
             os.kill(os.getpid(), int(sys.argv[2]))
 
         with anneal.flow(sys.argv[1]) as flow:
@@ -162,6 +163,8 @@ def test_crash_does_not_make_an_older_object_the_flows_own(sandbox: Sandbox, ann
         for status in (-signal.SIGKILL, 0):
             assert sandbox.run(script, name, -status, check=False, ANNEAL_ENDPOINTS=anneal_member.address).returncode == status
         assert (sandbox.path / name).exists() == (name == "older")
+    # An older object does not show that the interrupted step has finished.
+    assert sandbox.lines("calls") == ["older", "older", "own"]
 
 
 def test_read_and_update_example_in_the_guide_runs_as_printed(sandbox: Sandbox) -> None:

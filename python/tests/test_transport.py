@@ -197,6 +197,41 @@ def test_tls_authenticates_both_sides_and_carries_large_messages(sandbox: Sandbo
             user(endpoint, timeout=0)
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to listen as another user")
+def test_token_is_not_sent_to_another_users_listener(monkeypatch: pytest.MonkeyPatch) -> None:
+    os.seteuid(65533)
+    try:
+        listener = socket.create_server(("127.0.0.1", 0))
+    finally:
+        os.seteuid(0)
+    address = f"127.0.0.1:{listener.getsockname()[1]}"
+
+    def first_byte() -> bytes:
+        with listener.accept()[0] as connection:
+            return connection.recv(1)
+
+    with listener, contextlib.closing(anneal.Cluster([address], token="anneal_a_b")) as cluster:
+        with pytest.raises(anneal.ClusterError, match="ANNEAL_MEMBER_USER=65533"):
+            cluster.call(STATUS, api.MembersRequest())
+        assert first_byte() == b""
+        assert _native_stream.target_for_token(address) is None
+        assert first_byte() == b""
+
+        # Keep: a named user.
+        monkeypatch.setenv("ANNEAL_MEMBER_USER", "no-such-account, 65533")
+        stream = cluster.watch(STATUS, api.MembersRequest(), TIMEOUT_SECONDS)
+        assert first_byte() == b"P"
+        stream.cancel()
+        assert _native_stream.target_for_token(address.replace("127.0.0.1", "localhost")) == address
+
+
+def test_token_needs_tls_beyond_loopback() -> None:
+    with pytest.raises(anneal.ClusterError, match="set ANNEAL_TLS_CA for member"):
+        anneal.Cluster(["127.0.0.1:7400", "member.invalid:7400"], token="anneal_a_b")
+    # Keep: no token.
+    anneal.Cluster(["member.invalid:7400"]).close()
+
+
 def test_local_worker_ignores_the_http_proxy(sandbox: Sandbox) -> None:
     with socket.create_server(("127.0.0.1", 0)) as proxy:
         url = f"http://127.0.0.1:{proxy.getsockname()[1]}"

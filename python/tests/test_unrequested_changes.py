@@ -229,7 +229,9 @@ def test_undo_removes_only_the_object_that_a_failed_step_created() -> None:
         if name not in objects:
             objects.add(name)
             raise anneal.Pending("not ready", after=0.01)
-        raise ValueError(size)
+        if name == "own":
+            raise ValueError(size)
+        return size
 
     run(lambda: [claim(name, 1) for name in ("removed", "kept", "own")])
     run(lambda: [claim(name, 2) for name in ("kept", "own")])
@@ -247,33 +249,41 @@ def roll_back(block: Callable[[], object]) -> str:
     return str(raised.value)
 
 
-@pytest.mark.parametrize("error", [None, FileExistsError, anneal.Pending("not ready", after=0.01)], ids=repr)
-def test_step_whose_read_raised_is_run_and_undone(error: Any) -> None:
+@pytest.mark.parametrize("undo_existing", [False, True])
+def test_step_whose_read_raised_is_run_but_undone_only_if_it_declares_so(*, undo_existing: bool) -> None:
     def ping() -> bool:
         if not JOURNAL:
             raise ConnectionRefusedError
         return True
 
+    @anneal.step(read=ping, undo=lambda: JOURNAL.append("-"), undo_existing=undo_existing)
     def service() -> None:
-        if not JOURNAL:
-            JOURNAL.append("+")
-            if error:
-                raise error
+        JOURNAL.append("+")
 
-    assert "undo_existing" not in roll_back(anneal.step(name=f"svc::S{id(error)}", read=ping, undo=lambda: JOURNAL.append("-"))(service))
-    assert JOURNAL == ["+", "-"]
+    assert ("did not undo service()" in roll_back(service)) != undo_existing
+    assert "".join(JOURNAL) == ("+-" if undo_existing else "+")
+
+
+@pytest.mark.parametrize("read", [lambda name, made: made["id"] == name, lambda made: {"a": True}[made and made["id"]]])
+def test_step_whose_read_needs_its_result_is_undone(read: Any) -> None:
+    @anneal.step(read=read, undo=lambda made: JOURNAL.append(f"-{made['id']}"))
+    def server(name: str) -> dict[str, str]:
+        return {"id": name}
+
+    roll_back(lambda: server("a"))
+    assert JOURNAL == ["-a"]
 
 
 @anneal.step(read=lambda name: name != "new", undo=lambda name: JOURNAL.append(f"-{name}"))
 def configure(name: str, text: str = "") -> None:
-    if name == "taken" or text == "invalid":
+    if text == "invalid":
         raise FileExistsError
     JOURNAL.append(f"+{name}{text}")
 
 
 def test_error_of_a_rollback_names_the_spared_steps() -> None:
     message = roll_back(lambda: [configure(name) for name in ("edited", "new", "taken")])
-    assert sorted(JOURNAL) == ["+edited", "+new", "-new"]
+    assert sorted(JOURNAL) == ["+edited", "+new", "+taken", "-new"]
     assert "did not undo configure(edited), configure(taken), because" in message
     assert "`undo_existing=True`" in message
     with pytest.raises(anneal.StepFailed) as attached:
@@ -358,7 +368,8 @@ def test_undo_existing_applies_to_a_step_that_has_already_run(monkeypatch: pytes
 
 
 def test_corrected_argument_is_applied_to_an_older_object() -> None:
-    assert run(lambda: configure("app.conf", "invalid")) == []
+    with pytest.raises(anneal.StepFailed, match="FileExistsError"):
+        run(lambda: configure("app.conf", "invalid"))
     assert run(lambda: configure("app.conf", "=1")) == ["+app.conf=1"]
 
 
@@ -416,7 +427,7 @@ def test_map_that_expands_after_a_failure_is_rolled_back_with_its_run(anneal_mem
 def test_older_object_is_neither_undone_nor_reported_as_replaced() -> None:
     @anneal.step(read=lambda name: name != "new", undo=lambda name: JOURNAL.append(f"-{name}"))
     def volume(name: str, size: int) -> None:
-        if name in ("taken", "foreign"):
+        if name == "foreign" or (name, size) == ("taken", 2):
             raise FileExistsError(name) if name == "taken" else anneal.Fail(name)
         JOURNAL.append(f"{name}={size}")
 
@@ -424,9 +435,9 @@ def test_older_object_is_neither_undone_nor_reported_as_replaced() -> None:
         return run(lambda: volume.named("main")(name, size))
 
     block("taken", 1)
-    with pytest.raises(anneal.StepFailed, match="cannot apply the changed arguments"):
+    with pytest.raises(anneal.StepFailed, match="existed before the step"):
         block("taken", 2)
-    assert block("taken", 1) == []
+    assert block("taken", 1) == ["taken=1"]
     assert block("new", 1) == ["new=1"]
     assert block("idempotent", 1) == ["-new", "idempotent=1"]
     assert block("idempotent", 2) == ["idempotent=2"]

@@ -133,8 +133,9 @@ def fail_halfway(ctx: anneal.Context) -> Server:
     raise ValueError
 
 
-@anneal.step(read=lambda day: Box(item=day))
+@anneal.step(read=lambda day: received.get("day") and Box(item=day))
 def found_by_read(day: date) -> Box[date]:
+    received["day"] = day
     raise TimeoutError(day)
 
 

@@ -42,7 +42,7 @@ def record(value: Any) -> Any:
 def poll(times: int) -> None:
     journal.append("poll")
     if len(journal) < times:
-        raise anneal.Pending("not yet", after=DAY) if len(journal) % 2 else ConnectionError()
+        raise anneal.Pending("not yet", after=DAY) if len(journal) % 2 else ConnectionRefusedError()
 
 
 @pytest.fixture(scope="module")

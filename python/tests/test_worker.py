@@ -11,8 +11,17 @@ from support import TIMEOUT_SECONDS, Sandbox, wait_until
 import anneal
 from anneal._wire import api, work
 from anneal._workers._executor import Executor
-from anneal._workers._failures import CREATE, DELETE, EFFECT_UNKNOWN, READ, UPDATE, _message
+from anneal._workers._failures import CREATE, DELETE, EFFECT_UNKNOWN, READ, UPDATE, _message, is_permanent
 from anneal._workers._outcomes import Outcome, OutcomeCache
+
+
+def call_without_stacks(method: str, _request: Any) -> Any:
+    if method.endswith("/List"):
+        return SimpleNamespace(stacks=[])
+    return api.Resource(instance=1)
+
+
+EMPTY_CLUSTER: Any = type("Cluster", (), {"namespace": "default", "call": staticmethod(call_without_stacks)})()
 
 
 def run_cell(source: str, **variables: Any) -> Any:
@@ -76,18 +85,22 @@ def test_undo_receives_the_default_with_which_the_step_ran(name: str) -> None:
 
 
 @pytest.mark.parametrize("error", [ConnectionError(), KeyError(), anneal.Fail("no"), anneal.Pending("later"), SystemExit()], ids=repr)
-def test_exception_from_read_before_the_step_is_only_logged(error: BaseException, caplog: pytest.LogCaptureFixture) -> None:
-    step = run_cell("def find(): raise error\n@anneal.step(read=find, undo=lambda: None)\ndef cell(): pass", error=error)
-    assert execute(Executor(None, lambda _: step), action=CREATE).HasField("made")
-    assert f"`read` raised {type(error).__name__} before the step" in caplog.text
+def test_step_runs_but_is_not_undone_after_any_exception_from_read(error: BaseException, caplog: pytest.LogCaptureFixture) -> None:
+    step = run_cell("def find(): raise error\n@anneal.step(read=find, undo=lambda: 1 / 0)\ndef cell(): pass", error=error)
+    executor = Executor(EMPTY_CLUSTER, lambda _: step)
+    assert execute(executor, action=CREATE).failure.pending
+    attributes = execute(executor, action=CREATE).made.attributes_json
+    assert f"`undo_existing=True`: {type(error).__name__}" in caplog.text
+    assert execute(executor, action=DELETE, key="undo", known={"attributes_json": attributes}).HasField("absent")
 
 
 @pytest.mark.parametrize("card", ['"4111222"', "4111222", '{"$anneal": "bytes", "value": "NDExMTIyMg=="}'])
 def test_warnings_and_causes_quote_no_secret(card: str, caplog: pytest.LogCaptureFixture) -> None:
     source = "def fail(card): raise ValueError(f'bad {card}')\n@anneal.step(secret='card', read=fail, undo=lambda: None)\n"
     step = run_cell(source + "def cell(card): fail(card)")
-    executor = Executor(None, lambda _: step)
-    execute(executor, action=CREATE, stack=card, properties_json=f'{{"card": {card}}}')
+    executor = Executor(EMPTY_CLUSTER, lambda _: step)
+    for _ in range(2):
+        execute(executor, action=CREATE, stack=card, properties_json=f'{{"card": {card}}}')
     assert "before the step" in caplog.text
     assert "4111" not in caplog.text
     assert "hidden" in str(executor.errors[card, ""])
@@ -119,6 +132,53 @@ def test_rollback_does_not_repeat_a_step_that_timed_out(phase: str, undo: Any, e
 def test_lost_reply_is_recovered_like_a_crash() -> None:
     step = run_cell("@anneal.step(undo=lambda: None, lost='undo')\ndef cell(): raise TimeoutError")
     assert execute(Executor(None, lambda _: step), action=CREATE).failure.effect == EFFECT_UNKNOWN
+
+
+@pytest.mark.parametrize(
+    ("options", "parameters", "error", "is_retried"),
+    [
+        ("", "", TimeoutError, False),
+        ("", "", ConnectionResetError, False),
+        ("", "", BrokenPipeError, False),
+        ("undo=lambda ctx: None", "", TimeoutError, False),
+        ("lost='ask'", "ctx", TimeoutError, False),
+        ("read=lambda made: made['id']", "", TimeoutError, False),
+        ("read=lambda: True", "", TimeoutError, False),
+        ("read=lambda: 1 / 0", "", TimeoutError, False),
+        ("", "", ConnectionRefusedError, True),
+        ("", "", anneal.Retry("busy"), True),
+        ("", "ctx", TimeoutError, True),
+        ("read=lambda: None", "", TimeoutError, True),
+        ("retry=KeyError", "", TimeoutError, True),
+        ("retry=anneal.RetryPolicy()", "", TimeoutError, True),
+        ("lost='again'", "", TimeoutError, True),
+        ("lost='undo', undo=lambda: None", "", TimeoutError, True),
+    ],
+)
+def test_lost_reply_is_retried_only_on_a_fact_or_a_declaration(options: str, parameters: str, error: Any, *, is_retried: bool) -> None:
+    step = run_cell(f"@anneal.step({options})\ndef cell({parameters}): raise error", error=error)
+    executor = Executor(EMPTY_CLUSTER, lambda _: step)
+    while (failure := execute(executor, action=CREATE).failure).pending:
+        pass
+    assert is_permanent(failure) != is_retried
+    assert ("retry=anneal.RetryPolicy()" in failure.message) != is_retried
+
+
+@pytest.mark.parametrize(("option", "action"), [("update", UPDATE), ("undo", DELETE)])
+@pytest.mark.parametrize("parameters", ["", "ctx"])
+def test_lost_reply_of_a_callback_is_retried_only_if_it_takes_the_key(option: str, action: int, parameters: str) -> None:
+    step = run_cell(f"def send({parameters}): raise TimeoutError\n@anneal.step({option}=send)\ndef cell(ctx): pass")
+    assert is_permanent(execute(Executor(EMPTY_CLUSTER, lambda _: step), action=action).failure) == (not parameters)
+
+
+def test_step_that_fails_when_it_is_resumed_runs_only_once_more() -> None:
+    calls: list[int] = []
+    step = run_cell("@anneal.step(undo=lambda: None)\ndef cell(): calls.append(1); raise TimeoutError", calls=calls)
+    executor = Executor(None, lambda _: step)
+    for _ in range(2):
+        assert execute(executor, action=READ, lost=CREATE, key="lost").HasField("absent")
+    assert is_permanent(execute(executor, action=CREATE, key="new").failure)
+    assert calls == [1]
 
 
 def test_unconfirmed_update_keeps_its_result_and_its_key() -> None:

@@ -24,21 +24,27 @@ def suites(settings: Settings, tree: Path, binary: Path, python: Path) -> Iterat
         shutil.copytree(tree / directory, mixed / directory)
     shutil.rmtree(mixed / "python/src")
     shutil.copytree(REPOSITORY / "python/src", mixed / "python/src")
-    for package, root in (("own-package", tree), ("current-package", mixed)):
+    outdated = settings["outdated_python_tests"]
+    for package, root, excluded in (("own-package", tree, []), ("current-package", mixed, outdated)):
         for name in settings["python_tests"]:
-            yield Suite(f"{package}/{name}", functools.partial(run, root, root / "python/tests" / name, binary, python))
+            file = root / "python/tests" / name
+            yield Suite(f"{package}/{name}", functools.partial(run, root, file, binary, python, excluded))
 
 
-def run(root: Path, file: Path, binary: Path, python: Path, words: list[str], log: Path) -> list[Result]:
+def run(
+    root: Path, file: Path, binary: Path, python: Path, excluded: list[str], words: list[str], log: Path
+) -> list[Result]:
     """Run a file in its own process, because steps and the default cluster are process-wide."""
     environment = os.environ | {
         "ANNEAL_BINARY": str(binary),
         "PYTHONPATH": str(root / "python/src"),
         "PYTHONDONTWRITEBYTECODE": "1",
     }
+    selection = [f"({' or '.join(words)})"] if words else []
+    selection += [f"not {name}" for name in excluded]
     with tempfile.TemporaryDirectory() as directory, log.open("w") as output:
         report = Path(directory, "report.xml")
-        command = [str(python), "-m", "pytest", "-q", f"--junitxml={report}", "-k", " or ".join(words), str(file)]
+        command = [str(python), "-m", "pytest", "-q", f"--junitxml={report}", "-k", " and ".join(selection), str(file)]
         pytest = subprocess.Popen(
             command,
             cwd=root,

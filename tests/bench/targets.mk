@@ -59,7 +59,7 @@ FLEET_PROVIDERS = $(CARGO_TARGET_DIR)/fleet-providers
 FLEET_HAS_AWS = $(findstring aws,$(or $(ONLY),aws))
 FLEET_HAS_TOFU = $(findstring repository,$(or $(ONLY),repository))
 
-bench/fleet: $(if $(ANNEAL),,build) ## Serve the CI jobs of ROOTS=200 roots from three hosts (needs root and micromamba; ONLY=waiting,hung,aws,churn,disk,repository,repository-aws MINUTES=10)
+bench/fleet: $(if $(ANNEAL),,build) ## Serve the CI jobs of ROOTS=200 roots from three hosts (needs root and micromamba; ONLY=waiting,hung,aws,churn,repository,repository-aws MINUTES=10)
 	@scripts/setup.sh git
 	@$(BUILD) --release --locked -p anneal-test-fleet -p anneal-test-provider --bins
 	@$(if $(FLEET_HAS_AWS),scripts/conda.sh "$(FLEET_PROVIDERS)" --no-deps terraform-provider-aws)

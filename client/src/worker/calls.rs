@@ -5,6 +5,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
+    fmt,
     panic::AssertUnwindSafe,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -60,6 +61,17 @@ struct CachedCall {
     result: watch::Receiver<Option<Answer>>,
 }
 
+/// The reason why a step's function did not return.
+#[derive(Debug, thiserror::Error)]
+enum Abort {
+    #[error("the step panicked: {0}")]
+    Panicked(String),
+    #[error("the worker's lease expired")]
+    LeaseExpired,
+    #[error("the call timed out")]
+    TimedOut,
+}
+
 impl CachedCall {
     /// Returns whether the cached call ended in a failure. A failure is not reused: if the cluster
     /// repeats the request, the step runs again.
@@ -110,14 +122,13 @@ impl CallExecutor {
         let ctx = Context::new(call.clone(), outbound);
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         let previous = cache.by_key.get(&call.key).cloned();
-        let previous = previous.filter(|previous| !previous.has_failed());
         if call.action() == Action::Look {
             drop(cache);
             let previous = previous.filter(|_| call.lost() != Action::Unspecified);
             let read_ctx = ctx.clone();
             return (ctx, Box::pin(self.read(call, read_ctx, previous)));
         }
-        if let Some(previous) = previous {
+        if let Some(previous) = previous.filter(|previous| !previous.has_failed()) {
             return (previous.ctx.clone(), Box::pin(previous.wait()));
         }
         let (result_sender, expiry) = watch::channel(None);
@@ -149,6 +160,25 @@ impl CallExecutor {
             Err(unknown) => return failure(unknown, Effect::None),
         };
         let given = step_input(&call);
+        let deadline = deadline_of(&call);
+        // Whether `read` can show what the call has done. An object that was there before a create,
+        // or may have been, shows nothing.
+        let mut is_verifiable = step.read.is_some();
+        let mut may_be_adopted = false;
+        if let (Some(read), Action::Create) = (&step.read, call.action()) {
+            let before = async { read(ctx.clone(), given.clone()).await };
+            is_verifiable = match self.run_with_deadline(deadline, before).await {
+                Ok(Ok(found)) => found.is_none(),
+                // `read` may depend on the step, for example on a service that the step starts.
+                Ok(Err(_)) | Err(Abort::Panicked(_)) => false,
+                Err(abort) => return failure(Failed::try_again(abort), Effect::None),
+            };
+            let spares_existing =
+                step.undo.is_some() && !step.undoes_existing && !step.schema.stateless;
+            may_be_adopted = spares_existing && !is_verifiable;
+            // Only the create's own use of the key makes the create safe to repeat.
+            ctx.take_key_use();
+        }
         let future = async {
             Ok(match call.action() {
                 Action::Delete => {
@@ -161,30 +191,47 @@ impl CallExecutor {
                     let change = step.update.as_ref().expect("checked by the match guard");
                     Answer::Made(success(step, change(ctx.clone(), given).await?))
                 }
-                _ => Answer::Made(success(step, (step.create)(ctx.clone(), given).await?)),
+                _ => Answer::Made(proto::Made {
+                    may_be_adopted,
+                    ..success(step, (step.create)(ctx.clone(), given).await?)
+                }),
             })
         };
-        let failed = match self.run_with_deadline(&call, future).await {
+        let ended = self.run_with_deadline(deadline, future).await;
+        let is_repeatable = is_verifiable || ctx.take_key_use();
+        let mut failed = match ended {
             Ok(Ok(answer)) => return answer,
             Ok(Err(failed)) => failed,
-            Err(reason) => return unknown_outcome(&reason),
+            // An expired lease is recovered like a crash.
+            Err(abort @ Abort::LeaseExpired) => return unknown_outcome(abort),
+            Err(abort) if is_verifiable || (is_repeatable && step.read.is_none()) => {
+                return unknown_outcome(abort);
+            }
+            Err(abort) => Failed::in_doubt(abort),
         };
+        if !is_repeatable {
+            failed = failed.without_blind_retry();
+        }
         let partial_result = ctx.take_partial_result();
         if let (Some(left), Action::Create) = (partial_result, call.action()) {
             let Answer::Failure(failure) = failure(failed, Effect::Left) else {
                 unreachable!("`failure` always returns `Answer::Failure`");
             };
             return Answer::Failure(proto::Failure {
-                left: Some(success(step, left)),
+                left: Some(proto::Made {
+                    may_be_adopted,
+                    ..success(step, left)
+                }),
                 ..failure
             });
         }
         // The call failed, but may already have changed the object. `Effect::Unknown` makes the
-        // cluster check by calling the step's `read` function. If the step has no `read` function,
-        // no check is possible, so report `Effect::None`.
-        match step.read {
-            Some(_) => failure(failed, Effect::Unknown),
-            None => failure(failed, Effect::None),
+        // cluster check by calling the step's `read` function. If no check is possible, report
+        // `Effect::None`.
+        if is_verifiable {
+            failure(failed, Effect::Unknown)
+        } else {
+            failure(failed, Effect::None)
         }
     }
 
@@ -201,9 +248,20 @@ impl CallExecutor {
     ) -> Answer {
         if let Some(previous) = previous {
             // The cluster never received this result. Resend the result unless the call failed.
-            let result = previous.wait().await;
-            if !matches!(result, Answer::Failure(_)) {
-                return result;
+            match previous.wait().await {
+                // Neither `read` nor another attempt can safely settle such a create.
+                Answer::Failure(failure)
+                    if call.lost() == Action::Create
+                        && failure.class() == Class::Permanent
+                        && failure.effect() == Effect::None =>
+                {
+                    return Answer::Failure(proto::Failure {
+                        cannot_tell: true,
+                        ..failure
+                    });
+                }
+                Answer::Failure(_) => {}
+                result => return result,
             }
         }
         let step = match self.step(&call) {
@@ -213,10 +271,13 @@ impl CallExecutor {
         let given = step_input(&call);
         let (arguments, known) = (given.arguments.clone(), given.result.clone());
         let found = match &step.read {
-            Some(read) => match self.run_with_deadline(&call, read(ctx, given)).await {
+            Some(read) => match self
+                .run_with_deadline(deadline_of(&call), read(ctx, given))
+                .await
+            {
                 Ok(Ok(found)) => found,
                 Ok(Err(failed)) => return failure(failed, Effect::Unknown),
-                Err(reason) => return unknown_outcome(&reason),
+                Err(abort) => return unknown_outcome(abort),
             },
             None if call.lost() != Action::Create => Some(known),
             None if step.holds_when_lost => {
@@ -251,25 +312,23 @@ impl CallExecutor {
         Answer::Made(found)
     }
 
-    /// Runs a step's `future`. Returns an error message if the step panics, the call times out, or
+    /// Runs a step's `future`. Returns an error if the step panics, the call times out, or
     /// the worker's lease from the cluster expires.
     async fn run_with_deadline<T>(
         &self,
-        call: &proto::Call,
+        deadline: Option<Instant>,
         future: impl Future<Output = T>,
-    ) -> Result<T, String> {
-        let ends_in = Duration::from_millis(call.ends_in_ms);
-        let deadline = (call.ends_in_ms > 0).then(|| Instant::now() + ends_in);
+    ) -> Result<T, Abort> {
         tokio::select! {
             // Prefer a finished result over a timeout that fires at the same time.
             biased;
             answer = AssertUnwindSafe(future).catch_unwind() => answer.map_err(|panic| {
                 let message = panic.downcast_ref::<String>().map(String::as_str);
                 let message = message.or_else(|| panic.downcast_ref::<&str>().copied());
-                format!("the step panicked: {}", message.unwrap_or("no panic message"))
+                Abort::Panicked(message.unwrap_or("no panic message").to_owned())
             }),
-            () = lease_expired(self.lease.subscribe()) => Err("the worker's lease expired".to_owned()),
-            () = sleep_until_deadline(deadline) => Err("the call timed out".to_owned()),
+            () = lease_expired(self.lease.subscribe()) => Err(Abort::LeaseExpired),
+            () = sleep_until_deadline(deadline) => Err(Abort::TimedOut),
         }
     }
 }
@@ -295,6 +354,11 @@ async fn lease_expired(mut lease: watch::Receiver<Instant>) {
             changed = lease.changed() => if changed.is_err() { return },
         }
     }
+}
+
+fn deadline_of(call: &proto::Call) -> Option<Instant> {
+    let ends_in = Duration::from_millis(call.ends_in_ms);
+    (call.ends_in_ms > 0).then(|| Instant::now() + ends_in)
 }
 
 async fn sleep_until_deadline(deadline: Option<Instant>) {
@@ -356,6 +420,9 @@ fn failure(failed: Failed, effect: Effect) -> Answer {
 }
 
 /// Returns a retryable failure for a call whose effect is unknown.
-fn unknown_outcome(reason: &str) -> Answer {
+fn unknown_outcome(reason: impl fmt::Display) -> Answer {
     failure(Failed::try_again(reason), Effect::Unknown)
 }
+
+#[cfg(test)]
+mod tests;

@@ -2,7 +2,10 @@
 
 use std::{
     fmt::Display,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use anneal_proto::worker::v1 as proto;
@@ -24,6 +27,8 @@ struct ContextInner {
     outbound: mpsc::UnboundedSender<proto::FromWorker>,
     cancelled: watch::Sender<bool>,
     partial_result: Mutex<Option<Value>>,
+    /// Whether the step has asked for a value with which a service can recognize a repeated call.
+    is_key_used: AtomicBool,
 }
 
 impl Context {
@@ -37,13 +42,16 @@ impl Context {
                 outbound,
                 cancelled: watch::Sender::new(false),
                 partial_result: Mutex::default(),
+                is_key_used: AtomicBool::new(false),
             }),
         }
     }
 
     /// Returns the idempotency key, which stays the same when an operation is retried. Pass it to
-    /// external services that deduplicate requests.
+    /// external services that deduplicate requests. A call that has used the key, or
+    /// [`Self::object`], counts as safe to repeat.
     pub fn key(&self) -> &str {
+        self.inner.is_key_used.store(true, Ordering::Relaxed);
         &self.inner.call.key
     }
 
@@ -66,6 +74,7 @@ impl Context {
     /// Returns an identifier for the object that this call acts on. The identifier is unique across
     /// clusters.
     pub fn object(&self) -> &str {
+        self.inner.is_key_used.store(true, Ordering::Relaxed);
         &self.inner.call.instance
     }
 
@@ -108,6 +117,12 @@ impl Context {
 
     pub(super) fn cancel(&self) {
         self.inner.cancelled.send_replace(true);
+    }
+
+    /// Returns whether the key or the object's identifier was used since the previous call of this
+    /// method.
+    pub(super) fn take_key_use(&self) -> bool {
+        self.inner.is_key_used.swap(false, Ordering::Relaxed)
     }
 
     pub(super) fn take_partial_result(&self) -> Option<Value> {

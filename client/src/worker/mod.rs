@@ -36,7 +36,8 @@
 //! A `Step` runs once for each operation, even if the connection drops in the meantime. If the
 //! worker process dies, the outcome of its calls is unknown: Anneal calls the step's `read`
 //! function if there is one, and otherwise runs the step again with the same [`Context::key`]. A
-//! call that times out, or whose worker loses its lease, is dropped at its next `await`.
+//! call that times out, or whose worker loses its lease, is dropped at its next `await`. After a
+//! timeout, a panic or an I/O error, a call is retried only if that is [safe](Failed).
 
 mod arguments;
 mod calls;
@@ -56,6 +57,13 @@ use crate::{Client, Error};
 
 /// Default maximum number of concurrent calls.
 const DEFAULT_CAPACITY: u32 = 16;
+/// The cluster's default attempts and delays. Without a policy, the cluster would also repeat a
+/// failed call in the background, which is safe only if `read` runs first.
+const RETRY_WITHOUT_READ: proto::RetryPolicy = proto::RetryPolicy {
+    attempts: 5,
+    delay_ms: 1_000,
+    max_delay_ms: 300_000,
+};
 
 /// A process that implements custom resource types. Calls are distributed among all workers that
 /// provide the same type.
@@ -88,6 +96,9 @@ impl Worker {
     ) -> Self {
         let mut functions = step.functions;
         functions.schema.name = type_name.into();
+        if functions.read.is_none() {
+            functions.schema.retry = Some(RETRY_WITHOUT_READ);
+        }
         let name = functions.schema.name.clone();
         self.steps.insert(name, functions);
         self

@@ -37,6 +37,7 @@ pub(super) struct StepFunctions {
     pub(super) schema: proto::Type,
     pub(super) secret: Vec<String>,
     pub(super) holds_when_lost: bool,
+    pub(super) undoes_existing: bool,
     pub(super) create: StepFunction<Value>,
     pub(super) update: Option<StepFunction<Value>>,
     pub(super) undo: Option<StepFunction<()>>,
@@ -48,7 +49,7 @@ where
     Arguments: DeserializeOwned + Send + 'static,
     Made: Serialize + DeserializeOwned + Send + 'static,
 {
-    /// Creates a step from its create function. If the outcome of a call is unknown, the function
+    /// Creates a step from its create function. If the worker dies during a call, the function
     /// runs again with the same [`Context::key`].
     pub fn new<F, R>(create: F) -> Self
     where
@@ -64,6 +65,7 @@ where
                 schema: arguments::derive_schema::<Arguments>(),
                 secret: Vec::new(),
                 holds_when_lost: false,
+                undoes_existing: false,
                 create,
                 update: None,
                 undo: None,
@@ -90,12 +92,23 @@ where
         self
     }
 
+    /// Lets a rollback undo the step even if `read` found the object, or failed, before the create.
+    /// Use this for a step that edits an existing object, or whose `read` works only afterwards.
+    #[must_use]
+    pub fn undo_existing(mut self) -> Self {
+        self.functions.undoes_existing = true;
+        self
+    }
+
     /// Sets the function that reads the object's current state. The function must return `None` if
     /// the object does not exist.
     ///
     /// Anneal calls the function periodically to detect drift. Anneal also calls the function when
     /// it cannot tell whether an earlier call succeeded. After an interrupted create, no result has
     /// been stored yet, so the function must find the object without that result.
+    ///
+    /// The function also runs before each create. Unless it then returns `None`, a failed create
+    /// stays failed whatever the function finds afterwards, and a rollback spares the object.
     #[must_use]
     pub fn read<F, R>(mut self, read: F) -> Self
     where

@@ -472,6 +472,11 @@ messages! {
             "recreation needs approval: the provider cannot find the object; if the credentials, \
              region or endpoint were wrong, correct them and apply again"
         );
+        /// A drift check cannot find a stateful object, and the drift policy is not `heal`.
+        VanishedHeld = "vanished_held" => (
+            "recreation needs approval: a drift check cannot find the object, which may hold data; \
+             if the object is really gone, apply again, or choose the drift policy `heal`"
+        );
         /// A protected object is due for deletion, which no approval allows.
         DeletionProtected = "deletion_protected" => (
             "the object is protected and will not be deleted; to keep using it, restore its \

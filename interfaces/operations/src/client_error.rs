@@ -5,15 +5,20 @@
 
 use std::fmt::Display;
 
+use anneal_client::conflict::Conflict;
 use anneal_client::{Attempt, Error};
 use anneal_report::exit::{FAILURE, Failure};
 use anneal_report::problems::{self, Sources};
 use anneal_report::text;
 
+use crate::conflicts;
 use crate::context::Context;
 
 /// Converts a client error into a command failure.
 pub fn failure(error: Error) -> Failure {
+    if let Some(failure) = conflicts::failure(&Conflict::among(error.problems())) {
+        return failure;
+    }
     match &error {
         Error::Unavailable(attempts) => unavailable(attempts),
         Error::OutcomeUnknown {
@@ -45,7 +50,7 @@ pub fn failure(error: Error) -> Failure {
 /// Converts a submission error into a command failure, reporting any template problems with source
 /// excerpts.
 pub fn with_sources(ctx: &Context<'_>, error: Error, sources: &Sources) -> Failure {
-    if error.problems().is_empty() {
+    if error.problems().iter().all(|problem| problem.is_conflict()) {
         return failure(error);
     }
     ctx.note(problems::show(error.problems(), sources).trim_end());

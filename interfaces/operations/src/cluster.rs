@@ -116,6 +116,16 @@ pub trait Cluster: Send + Sync {
     /// Checks the objects of `stack` for drift.
     async fn check(&self, stack: &StackName) -> Result<v1::CheckReply, Error>;
 
+    /// Lists the actions of `stack` that wait for approval.
+    async fn list_held(&self, stack: &StackName) -> Result<Vec<v1::HeldAction>, Error>;
+
+    /// Approves 1 to 1,000 held actions.
+    async fn approve(
+        &self,
+        stack: &StackName,
+        actions: &[v1::HeldAction],
+    ) -> Result<v1::ChangeReply, Error>;
+
     async fn check_id(&self, request: &v1::CheckIdRequest) -> Result<v1::CheckIdReply, Error>;
 
     async fn resolve(

@@ -151,6 +151,12 @@ pub fn problem(problem: &v1::Problem) {
         "summary": problem.message,
         "detail": detail.trim_start_matches("= "),
     });
+    // OpenTofu has no such severity. The command that a conflict stops ends with an error.
+    if let Some(conflict) = anneal_client::conflict::Conflict::of(problem) {
+        json["severity"] = "warning".into();
+        json["summary"] = conflict.to_string().into();
+        json["detail"] = conflict.way_out.into();
+    }
     if !problem.field.is_empty() {
         json["address"] = problem.field.as_str().into();
     }

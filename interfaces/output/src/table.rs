@@ -286,6 +286,7 @@ fn on_failure(policy: v1::OnFailure) -> &'static str {
 fn drift(policy: v1::DriftPolicy) -> &'static str {
     match policy {
         v1::DriftPolicy::Unspecified | v1::DriftPolicy::Heal => "heal",
+        v1::DriftPolicy::Repair => "repair",
         v1::DriftPolicy::Report => "report",
     }
 }

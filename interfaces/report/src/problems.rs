@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use anneal_client::conflict::Conflict;
 use anneal_client::v1;
 
 /// Maximum number of characters shown from a source line. Longer lines are cut around the caret.
@@ -26,6 +27,9 @@ impl Sources {
 
 /// Describes a problem in one line, for a summary that has no room for its source excerpt.
 pub fn headline(problem: &v1::Problem) -> String {
+    if let Some(conflict) = Conflict::of(problem) {
+        return super::text::one_line(&format!("{conflict}; {}", conflict.way_out));
+    }
     // Only the problems of a Terraform configuration are rendered, and have a separate detail.
     match problem.arguments.get("detail") {
         Some(detail) if !problem.rendered.is_empty() => {
@@ -95,6 +99,9 @@ fn is_warning(problem: &v1::Problem) -> bool {
 }
 
 fn format_problem(problem: &v1::Problem, sources: &Sources) -> String {
+    if problem.is_conflict() {
+        return format!("{}\n", super::text::printable(&problem.rendered));
+    }
     let location = if problem.line > 0 {
         format!("{}:{}:{}", problem.source, problem.line, problem.column)
     } else {

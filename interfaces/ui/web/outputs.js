@@ -145,13 +145,18 @@ export function outputsView({ ref, signal }) {
   };
 }
 
+const DRIFT_POLICIES = new Map([
+  ["DRIFT_POLICY_HEAL", "repair and recreate"],
+  ["DRIFT_POLICY_REPORT", "report only"],
+]);
+
 /**
  * @param {import("./types.js").Options} it
  * @returns {[string, string][]}
  */
 const describeOptions = (it) => [
   ["On failure", displayLabel(it.on_failure.replace("ON_FAILURE_", "").toLowerCase())],
-  ["Drift policy", it.drift === "DRIFT_POLICY_REPORT" ? "report only" : "repair"],
+  ["Drift policy", DRIFT_POLICIES.get(it.drift) ?? "repair"],
   ["Destructive repair", it.allow_destructive_repair ? "allowed without approval" : "needs approval"],
   ["Drift check", it.observe_interval_ms ? `every ${duration(it.observe_interval_ms)}` : "manual only"],
   ["Timeout", it.timeout_ms ? duration(it.timeout_ms) : "none"],

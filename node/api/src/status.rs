@@ -67,6 +67,16 @@ pub(crate) fn to_status(error: SubmitError) -> Status {
         SubmitError::PlanStale { .. } | SubmitError::PlanOutdated(_) => {
             status(Code::FailedPrecondition, "plan_stale", &message)
         }
+        SubmitError::Unaccepted(conflicts) => {
+            let total = conflicts.len();
+            let problems = conflicts.into_iter().map(v1::Problem::from).collect();
+            let detail = v1::ErrorDetail {
+                reason: "conflict".to_owned(),
+                problems: truncate_problems(problems, total),
+                ..Default::default()
+            };
+            with_detail(Code::FailedPrecondition, &message, &detail)
+        }
         SubmitError::ReviewRequired(_) => {
             status(Code::FailedPrecondition, "review_required", &message)
         }

@@ -1,19 +1,15 @@
 //! Reads the limits within which a namespace's plans run.
 
-use anneal_policy::Policy;
+use anneal_policy::{Policy, PolicyScope};
 use anneal_proto::v1;
 use anneal_provider_core::Sandbox;
 use anneal_resource::sandbox;
 use anneal_statemachine::StateMachine;
 
-pub(crate) fn isolation(state: &StateMachine, namespace: &str) -> (Policy, Sandbox) {
-    let namespace = match namespace {
-        "" => "default",
-        named => named,
-    };
+pub(crate) fn isolation(state: &StateMachine, scope: PolicyScope<'_>) -> (Policy, Sandbox) {
     (
-        Policy::of(state, namespace),
-        sandbox::of_namespace(state, namespace),
+        Policy::of_scope(state, scope),
+        sandbox::of_scope(state, scope),
     )
 }
 

@@ -13,7 +13,7 @@ use std::{
 };
 
 use crate::submission::{CurrentStack, PAGE, ReceivedSubmission, StackReader as _, predecessor};
-use anneal_policy::Policy;
+use anneal_policy::{Policy, PolicyScope};
 use anneal_proto::v1;
 use anneal_resource::credentials;
 use anneal_statemachine::row::{InstanceConsent, InstanceExtras, InstanceRow, Role};
@@ -121,7 +121,7 @@ impl Snapshot {
 
 fn conditions(replica: &Replica, header: &v1::SubmitHeader, host: &str) -> Conditions {
     let namespace = &header.namespace;
-    let (policy, sandbox) = replica.read(|state| isolation(state, namespace));
+    let (policy, sandbox) = replica.read(|state| isolation(state, PolicyScope::of(header)));
     let version = replica.read(|state| Some(credentials::last_change(state, namespace)?.version));
     let mut secrets = blake3::Hasher::new();
     for (name, value) in sandbox.secrets() {
@@ -233,6 +233,7 @@ fn digest(received: &ReceivedSubmission) -> blake3::Hash {
     header.downstream = None;
     header.returns_inputs = false;
     header.seals_outputs = false;
+    header.accepted_conflicts.clear();
     if let Some(settings) = &mut header.configuration {
         (settings.color, settings.terraform_json) = (false, false);
         settings.extra_documents.clear();

@@ -6,6 +6,7 @@
 //! not depend on engines, leases or gRPC services, and never modifies an external object.
 
 pub mod configuration;
+mod conflicts;
 pub mod inputs;
 mod isolation;
 mod kept;

@@ -24,7 +24,7 @@ pub mod token;
 pub enum Phase {
     /// Planning, which runs code that nobody has applied yet.
     Plan,
-    /// Work that the log has committed.
+    /// Work that the log has committed, or planning that its caller could commit unasked.
     Apply,
     /// A drift check.
     Check,

@@ -7,6 +7,7 @@ mod check;
 mod delivery;
 mod form;
 mod grant;
+mod identity;
 mod pattern;
 mod set;
 #[cfg(test)]
@@ -15,4 +16,5 @@ mod value;
 
 pub use check::InvalidRule;
 pub use delivery::{DIRECTORY, Delivery, Rendered};
+pub use identity::PlanIdentity;
 pub use set::{CorruptRules, RECORD_NAME, RemovedRule, RuleKey, RuleSet};

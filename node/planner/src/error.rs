@@ -7,6 +7,7 @@ use std::{borrow::Cow, fmt};
 use anneal_definition as template;
 use anneal_model::outcome::Rejection;
 use anneal_plan_summary::Stale;
+use anneal_proto::conflict::Conflict;
 use anneal_proto::v1;
 
 /// The problems that prevent a template from compiling.
@@ -162,6 +163,9 @@ pub enum SubmitError {
     /// A Terraform plan has become stale since the user reviewed it. The string explains why.
     #[error("the plan is stale: {0}")]
     PlanOutdated(String),
+    /// The plan has conflicts that the request does not accept.
+    #[error("{}", list_conflicts(.0))]
+    Unaccepted(Vec<Conflict>),
     /// The namespace's policy requires an approved plan for the change.
     #[error("{0}")]
     ReviewRequired(String),
@@ -228,6 +232,11 @@ impl From<Stale> for SubmitError {
             other => Self::PlanOutdated(other.to_string()),
         }
     }
+}
+
+fn list_conflicts(conflicts: &[Conflict]) -> String {
+    let texts = conflicts.iter().map(|it| format!("{it}; {}", it.way_out));
+    Vec::from_iter(texts).join("\n")
 }
 
 /// Maximum number of resources that an error message names.

@@ -388,6 +388,8 @@ pub struct PlannedInstance {
     /// The id and the exported state of an object to import before the action. An engine imports the
     /// object, unless the plan [records](Self::is_recorded) it.
     pub import: Option<(String, Bytes)>,
+    /// Whether an `import` block keeps the stored object, which a lost create has left tainted.
+    pub clears_taint: bool,
 }
 
 impl PlannedInstance {
@@ -399,7 +401,7 @@ impl PlannedInstance {
     /// Returns whether the plan adds an existing object to the stack.
     pub fn is_imported(&self) -> bool {
         let is_ended = matches!(self.action, InstanceAction::Delete | InstanceAction::Forget);
-        self.import.is_some() || (self.is_recorded() && !is_ended)
+        self.import.is_some() || self.clears_taint || (self.is_recorded() && !is_ended)
     }
 }
 

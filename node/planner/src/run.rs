@@ -24,6 +24,9 @@ pub struct RunRecord {
     /// The credential rules of the run's plan. If the run has passed credentials, these are the
     /// rules of its drift checks.
     pub rules: Vec<RuleKey>,
+    /// The variables and home paths that callers need not pass, because a user has chosen the
+    /// cluster's values. Sorted.
+    pub cluster_inputs: Vec<String>,
 }
 
 /// **This format is persisted.**
@@ -84,7 +87,17 @@ impl RunRecord {
             branch: text("branch"),
             requested_by: text("requested_by"),
             rules: decode_rules(&stored["rules"]),
+            cluster_inputs: list("cluster_inputs").unwrap_or_default(),
         }
+    }
+
+    /// Returns the `cluster_inputs` that hold for a later run. A run that passes credentials gets
+    /// none of a member's variables and files, so a change in that respect needs a new choice.
+    pub fn answers(&self, passes_credentials: bool) -> &[String] {
+        if passes_credentials == self.passed.is_empty() {
+            return &[];
+        }
+        &self.cluster_inputs
     }
 
     /// Returns whether the run had other credentials than those which its namespace shares.
@@ -110,6 +123,9 @@ impl RunRecord {
         }
         if !self.rules.is_empty() {
             stored["rules"] = encode_rules(&self.rules);
+        }
+        if !self.cluster_inputs.is_empty() {
+            stored["cluster_inputs"] = json!(self.cluster_inputs);
         }
         values.insert(RUN_KEY.to_owned(), hidden(stored.to_string().into()));
     }
@@ -152,6 +168,19 @@ impl TokenChoice {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn choice_of_the_cluster_is_stored_and_ends_when_a_run_passes_credentials() {
+        let record = RunRecord {
+            cluster_inputs: vec!["RELEASE".to_owned()],
+            ..RunRecord::default()
+        };
+        let mut values = ParameterValues::new();
+        record.store(&mut values);
+        let loaded = RunRecord::load(&values).unwrap();
+        assert_eq!(loaded.answers(false), ["RELEASE"]);
+        assert!(loaded.answers(true).is_empty());
+    }
 
     #[test]
     fn run_of_a_deletion_keeps_its_format_and_is_no_token_choice() {

@@ -4,6 +4,7 @@
 //! provider call. This crate performs no I/O, and knows nothing about templates or providers.
 
 mod allow_list;
+mod authorship;
 mod policy;
 mod rules;
 #[cfg(test)]
@@ -11,6 +12,7 @@ mod tests;
 mod usage;
 mod violation;
 
+pub use authorship::{Authorship, PolicyScope};
 pub use policy::{Approval, POOL_LABEL, Policy};
 pub use rules::{InvalidPolicy, complete_rules, ineffective_exclusions, is_same_account};
 pub use usage::Usage;

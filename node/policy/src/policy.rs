@@ -1,14 +1,17 @@
 //! The policy of a namespace, and its checks.
 
-use anneal_proto::v1::NamespacePolicy;
 use anneal_proto::v1::namespace_policy::AllowList;
 pub use anneal_proto::v1::namespace_policy::Approval;
+use anneal_proto::v1::{NamespacePolicy, SubmitHeader};
 use anneal_statemachine::StateMachine;
+use anneal_statemachine::access::Role;
 use anneal_statemachine::id::{StackId, Text};
 use anneal_statemachine::record::RecordKind;
 use prost::Message;
 
 use crate::allow_list::{allows, matches_address, matches_glob, matches_type, short_address};
+use crate::authorship::PolicyScope;
+use crate::rules::restrict;
 use crate::violation::{Rule, Violation};
 
 /// The engine label whose value names the engine's pool.
@@ -42,6 +45,8 @@ pub struct Policy {
     providers: Option<AllowList>,
     provisioners: Option<AllowList>,
     deny_host_access: bool,
+    /// Whether these rules replace a missing policy, because the author is limited.
+    is_implicit: bool,
 }
 
 impl Policy {
@@ -51,13 +56,39 @@ impl Policy {
     /// The name under which the default policy is stored. No namespace can have this name.
     pub const DEFAULT: &'static str = "*";
 
-    /// Returns the policy of `namespace`. Does not allocate if the namespace has no policy.
+    /// Returns the rules that bind the work of `scope`, and their version. Without a stored policy,
+    /// an author who is limited to namespaces gets the `restricted` preset, whose version is 0.
+    pub fn in_force(state: &StateMachine, scope: PolicyScope<'_>) -> Option<(Self, u64)> {
+        if let Some((rules, version)) = Self::stored(state, scope.namespace) {
+            return Some((Self::new(scope.namespace, rules), version));
+        }
+        scope
+            .has_limited_author(state)
+            .then(|| (Self::implicit(scope.namespace), 0))
+    }
+
+    /// Like [`Self::in_force`], but returns a policy that allows everything if no rules apply.
+    pub fn of_scope(state: &StateMachine, scope: PolicyScope<'_>) -> Self {
+        Self::in_force(state, scope).map_or_else(Self::default, |(policy, _)| policy)
+    }
+
+    pub(crate) fn implicit(namespace: &str) -> Self {
+        Self {
+            is_implicit: true,
+            ..Self::new(namespace, restrict(NamespacePolicy::default()))
+        }
+    }
+
+    /// Returns the stored policy of `namespace`. Does not allocate if the namespace has no policy.
+    ///
+    /// The result has the right limits, pool, users and approval. To decide what a stack may run or
+    /// read, use [`Self::of_scope`].
     pub fn of(state: &StateMachine, namespace: &str) -> Self {
         let stored = Self::stored(state, namespace);
         stored.map_or_else(Self::default, |(rules, _)| Self::new(namespace, rules))
     }
 
-    /// Returns the policy of the namespace that contains `stack`.
+    /// Returns [`Self::of`] the namespace that contains `stack`.
     pub fn of_stack(state: &StateMachine, stack: StackId) -> Self {
         let view = Self::exists_in(state).then(|| state.stack(stack)).flatten();
         view.map_or_else(Self::default, |view| Self::of(state, &view.row.namespace))
@@ -108,10 +139,20 @@ impl Policy {
             providers: rules.providers,
             provisioners: rules.provisioners,
             deny_host_access: rules.deny_host_access,
+            is_implicit: false,
         }
     }
 
-    /// Returns whether an administrator has set a policy for the namespace.
+    /// Returns whether the caller of `header` can have any change applied without an approval.
+    pub fn lets_apply_alone(&self, header: &SubmitHeader) -> bool {
+        self.approval == Approval::None
+            && header.grants.iter().any(|grant| {
+                Role::from_name(&grant.role) >= Some(Role::Operator)
+                    && (grant.namespace.as_ref()).is_none_or(|it| *it == header.namespace)
+            })
+    }
+
+    /// Returns whether any rules apply, even those that replace a missing policy.
     pub fn is_set(&self) -> bool {
         !self.namespace.is_empty()
     }
@@ -218,6 +259,16 @@ impl Policy {
         )
     }
 
+    /// Checks the size that the namespace's working directories would have on a single host.
+    pub fn check_working_directories(&self, bytes: u64) -> Result<(), Violation> {
+        self.check_bytes(
+            Rule::MaxStorage,
+            self.max_storage_bytes,
+            bytes,
+            "of working directories on a host, where each stack has a copy of its upload",
+        )
+    }
+
     fn check_bytes(
         &self,
         rule: Rule,
@@ -267,6 +318,7 @@ impl Policy {
             rule,
             subject,
             remedy,
+            is_implicit: self.is_implicit,
         }
     }
 }

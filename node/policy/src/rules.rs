@@ -33,13 +33,7 @@ pub fn complete_rules(
 ) -> Result<NamespacePolicy, InvalidPolicy> {
     match preset {
         "" => {}
-        "restricted" => {
-            let types = &mut rules.types.get_or_insert_default().patterns;
-            types.splice(0..0, RESTRICTED_TYPES.map(String::from));
-            rules.providers.get_or_insert_default();
-            rules.provisioners.get_or_insert_default();
-            rules.deny_host_access = true;
-        }
+        "restricted" => rules = restrict(rules),
         _ => {
             let problem = format!("unknown preset {preset:?}: the only preset is `restricted`");
             return Err(InvalidPolicy(problem));
@@ -47,6 +41,16 @@ pub fn complete_rules(
     }
     validate(&rules).map_err(InvalidPolicy)?;
     Ok(rules)
+}
+
+/// Adds the rules of the `restricted` preset to `rules`.
+pub(crate) fn restrict(mut rules: NamespacePolicy) -> NamespacePolicy {
+    let types = &mut rules.types.get_or_insert_default().patterns;
+    types.splice(0..0, RESTRICTED_TYPES.map(String::from));
+    rules.providers.get_or_insert_default();
+    rules.provisioners.get_or_insert_default();
+    rules.deny_host_access = true;
+    rules
 }
 
 /// Returns a warning for each exclusion that is probably misspelled, given the built-in `types`. Such

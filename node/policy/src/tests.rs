@@ -125,3 +125,36 @@ fn stored_policy_matches_golden_bytes() {
                    \x42\x01p\x4a\x01u\x50\x02";
     assert_eq!(rules.encode_to_vec(), golden);
 }
+
+#[test]
+fn missing_policy_restricts_a_limited_author_and_names_a_safe_first_policy() {
+    let policy = Policy::implicit("web");
+    assert!(policy.check_type("OS::Heat::Value").is_ok());
+    assert!(policy.check_type("terraform_data").is_ok());
+    for (result, flags) in [
+        (
+            policy.check_type("Anneal::Command"),
+            "--preset restricted --user UID --allow-type Anneal::Command",
+        ),
+        (
+            policy.check_provider("hashicorp/aws"),
+            "--preset restricted --user UID --allow-provider hashicorp/aws",
+        ),
+        (
+            policy.check_provisioner("local-exec"),
+            "--preset restricted --user UID --allow-provisioner local-exec",
+        ),
+        (
+            policy.check_host_access("a file"),
+            "--user UID --host-access allow",
+        ),
+    ] {
+        let message = result.unwrap_err().to_string();
+        assert!(
+            message.starts_with("namespace web has no policy"),
+            "{message}"
+        );
+        let command = format!("`anneal namespace set web {flags}`");
+        assert!(message.ends_with(&command), "{message}");
+    }
+}

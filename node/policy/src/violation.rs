@@ -33,11 +33,7 @@ impl fmt::Display for Rule {
 }
 
 /// A request that a policy forbids. The message names the rule and the command that relaxes it.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the policy of namespace {namespace} forbids {subject} (rule `{rule}`): a cluster \
-     administrator can run `anneal namespace set {namespace} {remedy}`"
-)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     pub namespace: String,
     pub rule: Rule,
@@ -45,7 +41,42 @@ pub struct Violation {
     pub subject: String,
     /// The `anneal namespace set` flag with which an administrator can allow `subject`.
     pub(crate) remedy: String,
+    /// Whether the namespace has no policy, and the author's role is limited to namespaces.
+    pub(crate) is_implicit: bool,
 }
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            namespace,
+            rule,
+            subject,
+            remedy,
+            is_implicit,
+        } = self;
+        if !is_implicit {
+            return write!(
+                f,
+                "the policy of namespace {namespace} forbids {subject} (rule `{rule}`): a cluster \
+                 administrator can run `anneal namespace set {namespace} {remedy}`"
+            );
+        }
+        // A first policy with only `remedy` would allow everything else, as the member's own user.
+        // The preset cannot be combined with `--host-access`.
+        let preset = match rule {
+            Rule::HostAccess => "",
+            _ => "--preset restricted ",
+        };
+        write!(
+            f,
+            "namespace {namespace} has no policy, so a role that is limited to namespaces runs as \
+             `restricted`, which forbids {subject} (rule `{rule}`): a cluster administrator can \
+             run `anneal namespace set {namespace} {preset}--user UID {remedy}`"
+        )
+    }
+}
+
+impl std::error::Error for Violation {}
 
 impl Violation {
     /// The code of errors and template problems that report a violation.

@@ -13,7 +13,7 @@ use anneal_definition::provider::{
     BUILTIN_PLUGIN, DESTROY_PROVISIONERS_KEY, PLUGIN_KEY, PREFIX, ProviderConfig,
 };
 use anneal_definition::{ParameterValues, body};
-use anneal_policy::{Policy, Violation};
+use anneal_policy::{Policy, PolicyScope, Violation};
 use anneal_provider_core::{Registry, is_hosted};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::Difference;
@@ -357,11 +357,9 @@ impl ComplianceCache {
         call: PendingCall<'_>,
     ) -> Result<(), ComplianceError> {
         let found = replica.read(|state| {
-            let row = Policy::exists_in(state)
-                .then(|| state.stack(call.stack))??
-                .row;
-            let (rules, version) = Policy::stored(state, &row.namespace)?;
-            Some((Policy::new(&row.namespace, rules), version, row.revision.0))
+            let row = state.stack(call.stack)?.row;
+            let (policy, version) = Policy::in_force(state, PolicyScope::of_row(row))?;
+            Some((policy, version, row.revision.0))
         });
         let Some((policy, version, revision)) = found.filter(|it| it.0.has_allow_lists()) else {
             return Ok(());

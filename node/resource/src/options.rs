@@ -11,8 +11,12 @@ pub fn initial(replica: &Replica, is_from_heat_api: bool) -> StackOptions {
         uuid_tag: Some(uuids.tag()),
         ..StackOptions::default()
     };
-    if is_from_heat_api && replica.read(|state| state.settings().heat_reports_drift) {
-        options.drift = DriftPolicy::Report;
+    if is_from_heat_api {
+        let settings = replica.read(|state| state.settings().clone());
+        if settings.heat_reports_drift {
+            options.drift = DriftPolicy::Report;
+        }
+        options.recreates_missing = settings.heat_recreates_missing;
     }
     options
 }

@@ -1,17 +1,26 @@
 //! Builds the sandbox of a namespace from its policy and secrets.
 
-use anneal_policy::Policy;
+use anneal_policy::{Policy, PolicyScope};
 use anneal_provider_core::sandbox::Run;
 use anneal_provider_core::{
     FailureClass, ProcessLimits, Sandbox, SandboxSettings, default_host_dir,
 };
-use anneal_statemachine::{StateMachine, id::StackId};
+use anneal_statemachine::{StateMachine, id::StackId, row::StackRow};
 
 use crate::credentials;
 
-/// Returns the sandbox for the provider calls of `namespace`. Performs no I/O.
+/// Returns the sandbox for the provider calls and file reads of `scope`. Performs no I/O.
+pub fn of_scope(state: &StateMachine, scope: PolicyScope<'_>) -> Sandbox {
+    build(state, scope.namespace, Policy::of_scope(state, scope))
+}
+
+/// Returns the sandbox of the namespace's stored policy, which tells who owns the namespace's
+/// directories. Work for a stack needs [`of_scope`], which may allow less.
 pub fn of_namespace(state: &StateMachine, namespace: &str) -> Sandbox {
-    let policy = Policy::of(state, namespace);
+    build(state, namespace, Policy::of(state, namespace))
+}
+
+fn build(state: &StateMachine, namespace: &str, policy: Policy) -> Sandbox {
     let secrets = credentials::of_namespace(state, namespace);
     if !policy.is_set() && secrets.is_empty() {
         return Sandbox::default();
@@ -34,10 +43,15 @@ pub fn of_namespace(state: &StateMachine, namespace: &str) -> Sandbox {
     Sandbox::new(settings)
 }
 
-/// Returns the sandbox in which provider calls for `stack` run, which is that of the stack's
-/// namespace. Returns `None` if the stack no longer exists.
+/// Returns the sandbox in which provider calls for `stack` run, or `None` if the stack no longer
+/// exists.
 pub fn of_stack(state: &StateMachine, stack: StackId) -> Option<Sandbox> {
-    Some(of_namespace(state, &state.stack(stack)?.row.namespace))
+    Some(of_row(state, state.stack(stack)?.row))
+}
+
+/// Like [`of_stack`], for a stack that the caller has already read.
+pub fn of_row(state: &StateMachine, row: &StackRow) -> Sandbox {
+    of_scope(state, PolicyScope::of_row(row))
 }
 
 /// Returns why `run` must wait for its credentials. Passed credentials that have ended for good are

@@ -72,6 +72,9 @@ async fn clean_up(replica: &Replica) -> io::Result<bool> {
         if let Err(error) = directories.assign_all(&stacks) {
             anneal_telemetry::warn!(%error, "failed to change the owner of a working directory");
         }
+        if let Err(error) = directories.remove_unused_copies(&stacks) {
+            anneal_telemetry::warn!(%error, "failed to remove the files of a finished plan");
+        }
         directories.scan(|namespace, name| stacks.find(namespace, name).is_some())
     });
     let cleanup = cleanup.await??;

@@ -43,7 +43,9 @@ fn cause(reason: &HoldReason) -> String {
         | HoldReason::Creation
         | HoldReason::Update { .. } => "no plan included this action".to_owned(),
         HoldReason::Cascade(dependency) => format!("{dependency} is being replaced"),
-        HoldReason::Missing => "the provider cannot find the object".to_owned(),
+        HoldReason::Missing | HoldReason::Vanished => {
+            "the provider cannot find the object".to_owned()
+        }
         HoldReason::Protected => "the object is protected".to_owned(),
         HoldReason::MassVanish => {
             "many objects vanished at once, so recreating them needs approval".to_owned()

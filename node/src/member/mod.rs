@@ -45,7 +45,6 @@ mod scrape;
 mod sign_on;
 mod stack_files;
 mod transport;
-mod trimming;
 mod unavailable;
 mod waiting;
 mod watch;
@@ -89,7 +88,7 @@ pub use encryption::key::{MissingKey, stack_names};
 pub(crate) use encryption::read_keys;
 pub use encryption::{Encryption, KeyError};
 pub use preflight::check;
-pub use rebootstrap::credentials::RetainedCredentials;
+pub use rebootstrap::credentials::{RetainedCertificates, RetainedCredentials};
 pub use rebootstrap::{
     RebootstrapError, RebootstrapSummary, RestoreReport, recover, restore, restore_keeping,
     restore_with_report,

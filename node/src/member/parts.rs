@@ -27,7 +27,6 @@ use tonic::service::RoutesBuilder;
 
 use super::{
     context::Context, directories, publisher, revisions::Revisions, stack_files::StackFiles,
-    trimming,
 };
 
 /// Starts all components and adds their services to `routes`.
@@ -52,8 +51,7 @@ pub(super) async fn start(
         host_directory: default_host_dir(),
         allows_local_directory: context.config.allows_local_directory,
     })
-    .with_peers(peers)
-    .on_upload(trimming::spawn(&context.replica, &context.stop));
+    .with_peers(peers);
     let submitter = Submitter::new(context.replica.clone(), compiler)
         .with_memory(memory)
         .with_queue(context.plans.clone())

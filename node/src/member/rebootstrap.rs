@@ -40,7 +40,7 @@ use anneal_store::{
 use anneal_telemetry::{clock::now_ms, totals::Totals};
 use openraft::storage::RaftLogStorage;
 
-use self::credentials::RetainedCredentials;
+use self::credentials::{RetainedCertificates, RetainedCredentials};
 use super::{
     Config, Encryption, MemberError, config, encryption::key::open_keys, identity::FOUNDER,
     open_files,
@@ -144,8 +144,8 @@ pub async fn restore(
     by: &str,
 ) -> Result<RebootstrapSummary, MemberError> {
     let kept = RetainedCredentials {
-        all_tokens: false,
-        ..RetainedCredentials::all()
+        certificates: RetainedCertificates::Members,
+        ..RetainedCredentials::default()
     };
     restore_keeping(backup, config, &kept, by).await
 }
@@ -389,6 +389,7 @@ async fn bootstrap_from_rows(
         payload,
     });
     files.apply(entries.collect()).await?;
+    kept.outlast_cutoff(wall_ms).await;
 
     let cluster_id = cluster_id::successor_id(previous_cluster_id, first);
     log.save_vote(&Vote::new(leadership.term, FOUNDER)).await?;

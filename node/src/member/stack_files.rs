@@ -9,10 +9,7 @@ use std::{
 
 use anneal_changes::configuration::{ReplicaStacks, StoredStacks as _};
 use anneal_provider::default_host_dir;
-use anneal_runtime::{
-    execute::{DirectoryGuard, HostFiles},
-    lease::host_reports::report,
-};
+use anneal_runtime::{execute::HostFiles, lease::host_reports::report};
 use anneal_statemachine::{
     command::HostCommand,
     id::{StackId, Text},
@@ -73,7 +70,7 @@ impl StackFiles {
         let mut result = self.directories.follow_homes(&self.stacks, &host);
         for (namespace, name) in missing.iter().take_while(|_| !self.stop.is_cancelled()) {
             let stored = || {
-                let _directory = self.prepare(namespace, name)?;
+                self.prepare(namespace, name)?;
                 if let Some(warning) = self.store_once(namespace, name)? {
                     anneal_telemetry::warn!(%namespace, stack = %name, "{warning}");
                 }
@@ -126,9 +123,8 @@ impl StackFiles {
 }
 
 impl HostFiles for StackFiles {
-    fn prepare(&self, namespace: &str, name: &str) -> io::Result<DirectoryGuard> {
-        let usage = self.directories.update(&self.stacks, namespace, name)?;
-        Ok(usage.map(|usage| Box::new(usage) as _))
+    fn prepare(&self, namespace: &str, name: &str) -> io::Result<()> {
+        self.directories.update(&self.stacks, namespace, name)
     }
 
     fn store(&self, namespace: &str, name: &str) -> Option<String> {

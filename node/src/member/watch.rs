@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use anneal_api::access::oidc::unrestricted_roles;
+use anneal_api::access::oidc::grants_unrestricted_operator;
 use anneal_changes::queue::Statistics;
 use anneal_memory::DiskSpace;
 use anneal_provider::{BootTime, default_host_dir};
@@ -52,7 +52,7 @@ const KEY_RELOAD_FAILED: &str = "the encryption key could not be reloaded (see t
 /// Runs the health checks until the member shuts down.
 pub(crate) async fn run(context: Context, tls: Option<Tls>) {
     let event_counter = tokio::spawn(count_events(context.clone()));
-    let mut unrestricted_roles = Vec::new();
+    let mut has_warned_about_sign_on = false;
     let mut clocks = Clocks::now();
     let mut unreachable_since = BTreeMap::new();
     loop {
@@ -67,7 +67,7 @@ pub(crate) async fn run(context: Context, tls: Option<Tls>) {
         check_late_duplicates(&context);
         let queued = describe_long_queue(context.plans.statistics());
         context.replica.alarms().set("plans_queued", queued);
-        check_sign_on_rules(&context, &mut unrestricted_roles);
+        check_sign_on_rules(&context, &mut has_warned_about_sign_on);
     }
     event_counter.abort();
 }
@@ -187,8 +187,8 @@ fn describe_long_queue(plans: Statistics) -> Option<String> {
     })
 }
 
-/// Warns about each role of a sign-on rule that can run commands in a namespace without a policy.
-fn check_sign_on_rules(context: &Context, reported: &mut Vec<String>) {
+/// Warns if a sign-on rule lets its users run commands in every namespace without a policy.
+fn check_sign_on_rules(context: &Context, has_warned: &mut bool) {
     let Some(config) = context
         .config
         .oidc
@@ -197,18 +197,17 @@ fn check_sign_on_rules(context: &Context, reported: &mut Vec<String>) {
     else {
         return;
     };
-    let roles = context
+    let is_unrestricted = context
         .replica
-        .read(|state| unrestricted_roles(config, state));
-    for role in roles.iter().filter(|role| !reported.contains(role)) {
+        .read(|state| grants_unrestricted_operator(config, state));
+    if is_unrestricted && !*has_warned {
         tracing::warn!(
-            role,
-            "a sign-on rule grants a role in a namespace without a policy, so its users can run \
-             commands as the OS user of the members, which is often root; set a policy with \
-             `anneal namespace set`"
+            "a sign-on rule grants the operator role in the whole cluster, so its users can run \
+             commands as the OS user of the members, which is often root; grant \
+             `operator/NAMESPACE`, or run `anneal namespace set --default --preset restricted`"
         );
     }
-    *reported = roles;
+    *has_warned = is_unrestricted;
 }
 
 /// On a follower, raises an alarm if its encryption key differs from the leader's. A mismatch is

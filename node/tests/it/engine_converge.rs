@@ -7,7 +7,7 @@ use crate::engine::{
     FakeCloud, IMPOSSIBLE, LISTED, change, short_lease_config, start_alone, submit,
     until_converged, until_status,
 };
-use anneal_proto::v1::{OnFailure, StackOptions, Verb};
+use anneal_proto::v1::{DriftPolicy, OnFailure, StackOptions, Verb};
 use anneal_statemachine::command::Change;
 use anneal_statemachine::view::{Phase, Status};
 use anneal_test_support::eventually_async;
@@ -117,6 +117,7 @@ resources:
   gone: { type: Test::Thing, properties: { value: there } }
 ";
     let options = StackOptions {
+        drift: DriftPolicy::Heal.into(),
         observe_interval_ms: Some(500),
         ..StackOptions::default()
     };

@@ -144,6 +144,7 @@ async fn rollback_keeps_current_credential() {
         base: None,
         by: None,
         credentials: None,
+        authorship: anneal_changes::submitter::Authorship::Inherited,
     };
     let submitter = Submitter::new(member.replica().clone(), compiler);
     let back = submitter

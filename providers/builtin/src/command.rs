@@ -4,6 +4,7 @@
 mod actions;
 mod edited_delete;
 mod ownership;
+mod repeat;
 mod schema;
 mod scope;
 mod spec;
@@ -16,7 +17,8 @@ use serde_json::Value;
 
 use self::actions::{READ_NEEDS_ID, physical_id_of};
 use self::ownership::{
-    ObjectOwnership, ReadOutcome, determine_ownership, record_owner, withdraw_claim,
+    ObjectOwnership, ReadOutcome, determine_ownership, record_owner, unknown_existence,
+    withdraw_claim,
 };
 use self::schema::{on_change, schema};
 use self::spec::CommandSpec;
@@ -267,8 +269,9 @@ impl Provider for CommandProvider {
             ReadOutcome::Exists(printed) => {
                 Some(physical_id_of(&printed).unwrap_or_else(|| physical_name(ctx)))
             }
-            // Treat an inconclusive result as absent, because some `read` commands only work after
-            // `create` has run.
+            ReadOutcome::Inconclusive(failure) if !spec.reads_only_after_create() => {
+                return Err(unknown_existence(failure));
+            }
             ReadOutcome::Absent | ReadOutcome::Inconclusive(_) => None,
         })
     }

@@ -14,6 +14,7 @@ mod ownership;
 mod pages;
 mod precondition;
 mod probe;
+mod repeat;
 mod same_object;
 mod schema;
 mod scope;

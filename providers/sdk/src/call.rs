@@ -176,6 +176,12 @@ pub trait Progress: Send + Sync {
         false
     }
 
+    /// Returns whether the value of the top-level `property` contains a secret.
+    #[doc(hidden)]
+    fn has_secret(&self, _property: &str) -> bool {
+        false
+    }
+
     /// Returns whether the call undoes a change without a plan.
     #[doc(hidden)]
     fn is_rollback(&self) -> bool {

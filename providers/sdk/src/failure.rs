@@ -105,10 +105,17 @@ impl Failure {
     }
 
     /// Marks the failure as one that Anneal must not retry by itself, because repeating the call
-    /// may be unsafe. A template still retries an update or a delete.
+    /// may be unsafe. A template still retries a plugin's update or delete, and one without effect.
     #[must_use]
     pub fn without_retry(mut self) -> Self {
         self.retry_after = Some(Duration::MAX);
+        self
+    }
+
+    /// Adds a line to the message, which tells the user how to go on.
+    #[must_use]
+    pub fn with_advice(mut self, advice: &str) -> Self {
+        self.message = truncate_message(format!("{}\n{advice}", self.message));
         self
     }
 

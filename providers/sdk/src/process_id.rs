@@ -144,29 +144,6 @@ pub fn tagged_processes(instance_id: &str, record: &Path) -> Vec<ProcessId> {
     find_by_environment(&[format!("{INSTANCE_VARIABLE}={instance_id}")], is_ours)
 }
 
-/// Returns whether a process that a command has left running works in `directory`, or was started
-/// there or with a path inside it.
-pub fn has_daemon(directory: &Path) -> bool {
-    let tag = format!("{INSTANCE_VARIABLE}=");
-    let is_tagged = |environment: &[u8]| {
-        let mut variables = environment.split(|byte| *byte == 0);
-        variables.any(|variable| variable.starts_with(tag.as_bytes()))
-    };
-    let path = directory.as_os_str().as_encoded_bytes();
-    let resolved = fs::canonicalize(directory).unwrap_or_else(|_| directory.to_owned());
-    find_by_environment(&[], is_tagged).iter().any(|process| {
-        let file = |name: &str| format!("/proc/{}/{name}", process.pid);
-        let names_path = |name: &str| {
-            let text = inspect_process(process.pid, || fs::read(file(name))).unwrap_or_default();
-            text.windows(path.len()).any(|part| part == path)
-        };
-        inspect_process(process.pid, || fs::read_link(file("cwd")))
-            .is_ok_and(|cwd| cwd.starts_with(&resolved))
-            || names_path("environ")
-            || names_path("cmdline")
-    })
-}
-
 /// Returns `true` if any process in `group` is running. Zombies count as exited.
 pub fn runs_in_group(group: Pid) -> bool {
     let Ok(entries) = fs::read_dir("/proc") else {

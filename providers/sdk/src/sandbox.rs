@@ -409,7 +409,8 @@ impl Sandbox {
             }
             Some(user) => user.run(|| path::open_for_reading(&user.home.join(path)))?,
             None => Err(denied(format!(
-                "the policy of namespace {} forbids reading a member's files (rule host-access)",
+                "namespace {0} forbids reading a member's files (rule host-access): a cluster \
+                 administrator can run `anneal namespace set {0} --user UID`",
                 self.namespace().unwrap_or_default()
             ))),
         }

@@ -23,7 +23,7 @@ from ._errors import ClusterError
 from ._fork import after_fork
 from ._transport import _native_stream
 from ._transport._channel import Channel, Stream
-from ._transport._dial import tls_from_environment
+from ._transport._dial import is_loopback, tls_from_environment
 from ._transport._rpc import CallError, NotSentError, Outbox
 from ._wire import api
 
@@ -71,6 +71,9 @@ class Cluster:
             raise ClusterError("invalid token: expected one line of printable ASCII. Check ANNEAL_TOKEN or the `token` argument")
         self._metadata = (("authorization", f"Bearer {token}"),) if token else ()
         self._tls = None if all(map(_embedded.is_embedded, self.endpoints)) else tls_from_environment()
+        for endpoint in self.endpoints:
+            if token and not self._tls and not is_loopback(endpoint.rpartition(":")[0].strip("[]")):
+                raise ClusterError(f"tokens are sent only over TLS or to a loopback address: set ANNEAL_TLS_CA for {endpoint}")
         self._channels: dict[str, Channel] = {}
         self._statuses: dict[Channel, tuple[float, Any]] = {}
         self._native_streams: weakref.WeakSet[Any] = weakref.WeakSet()
@@ -135,8 +138,12 @@ class Cluster:
     def open_stream(self, method: str) -> tuple[Outbox, Any]:
         """Open a bidirectional stream to the member that responded last, and return its outbox and its cancellable responses."""
         index = self._current
-        address, channel = self.endpoints[index], self._channel(index)
-        if not _native_stream.is_safe():
+        channel = self._channel(index)
+        address = self.endpoints[index] if _native_stream.is_safe() else None
+        if address and self._metadata and not self._tls:
+            # If this fails, the package's own transport reports why.
+            address = _native_stream.target_for_token(address)
+        if not address:
             stream = channel.call(method, [], None, is_request_complete=False)
             return stream, stream
         outbox: queue.SimpleQueue[Any] = queue.SimpleQueue()
@@ -242,6 +249,8 @@ class Cluster:
     def _fail_over(self, index: int, error: grpc.RpcError, deadline: float) -> None:
         """Select the endpoint after `index` for a retry, or raise `ClusterError` if the call must not be retried."""
         is_transient = error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
+        # Another user may have taken the port of a member that is down.
+        is_transient |= isinstance(error, NotSentError) and len(self.endpoints) > 1
         if not is_transient or time.monotonic() > deadline:
             message = f"{self._unreachable_prefix()}{error.details() or error.code().name}" if is_transient else error.details()
             raise _cluster_error(message or "", error) from error

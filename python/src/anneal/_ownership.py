@@ -23,6 +23,11 @@ def description() -> str:
     return _OWNER_PREFIX + _identity.owner()
 
 
+def is_flow(stored: str) -> bool:
+    """Return whether the stack that has the description `stored` is a flow of any program."""
+    return stored.startswith(_OWNER_PREFIX)
+
+
 @functools.cache
 def _previous_addresses() -> list[str]:
     names = [identity.directory_name for identity in _identity.previous()]
@@ -80,5 +85,5 @@ def check_owner(flow: str, stored: str, stored_types: Collection[str], defined_t
                 "To start a separate flow, choose another name"
             )
     elif not take_over:
-        owner = stored.removeprefix(_OWNER_PREFIX) if stored.startswith(_OWNER_PREFIX) else "a template"
+        owner = stored.removeprefix(_OWNER_PREFIX) if is_flow(stored) else "a template"
         raise AnnealError(f"flow {flow} belongs to {owner}: choose another name, or pass take_over=True")

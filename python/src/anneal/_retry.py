@@ -14,7 +14,10 @@ Errors = type[BaseException] | tuple[type[BaseException], ...]
 
 @dataclass(frozen=True, kw_only=True)
 class RetryPolicy:
-    """How often, how soon and after which errors a step is retried. Pass it as the step's `retry` option."""
+    """How often, how soon and after which errors a step is retried. Pass it as the step's `retry` option.
+
+    A policy also declares that the step is safe to repeat after a timeout or a dropped connection.
+    """
 
     attempts: int = 5
     """The number of attempts, including the first. An attempt during which the worker stops counts too."""

@@ -59,6 +59,7 @@ class Step(Generic[Function]):
         self.retry_policy: RetryPolicy | None = retry if isinstance(retry, RetryPolicy) else None
         self.retry: tuple[type[BaseException], ...] = _as_tuple(self.retry_policy.on if self.retry_policy else retry)
         self.lost: Lost = options.get("lost", "again")
+        self._declares_lost = "lost" in options
         self.secret: frozenset[str] = frozenset(_as_tuple(options.get("secret")))
         self.timeout: float | None = options.get("timeout")
         self.concurrency: int = options.get("concurrency") or 0
@@ -87,14 +88,18 @@ class Step(Generic[Function]):
     def _register(self) -> None:
         """Add the step to the registry, in place of an earlier definition."""
         if existing := REGISTRY.get(self.type):
-            new = self.function.__qualname__
-            old = getattr(existing.function, "__qualname__", new)
-            if "<locals>" in new:
+            if "<locals>" in self.function.__qualname__:
                 raise TypeError(f"step {self.type} is already defined: give this one a unique name with step(name='…::…')")
-            if old != new and not self._has_type_name:
+            if self._hides(existing):
+                old, new = existing.function.__qualname__, self.function.__qualname__
                 # Not an error, because a program may define both steps and call only the last.
                 _log.warning("calls of %s will run %s, because both are named %s: use step(name='…::…')", old, new, self.type)
         REGISTRY[self.type] = self
+
+    def _hides(self, earlier: Step[Any]) -> bool:
+        """Return whether this step has taken the type name of another function by accident, instead of redefining it."""
+        name = self.function.__qualname__
+        return not self._has_type_name and getattr(earlier.function, "__qualname__", name) != name
 
     def _check_options(self) -> None:
         """Reject invalid options when the step is defined, instead of when they are first used."""
@@ -122,6 +127,31 @@ class Step(Generic[Function]):
     def takes_result(self, function: Callable[..., Any] | None) -> bool:
         """Return whether an `undo`, `read` or `update` function receives the step's result."""
         return function is not None and bool(self._result_parameters(function))
+
+    def takes_only_result(self, function: Callable[..., Any]) -> bool:
+        """Return whether the step's result is the only value that an `undo`, `read` or `update` function receives."""
+        parameters = self._signature_of(function).parameters
+        takes_more = any(param.name in ("ctx", *self.parameters) or param.kind == param.VAR_KEYWORD for param in parameters)
+        return self.takes_result(function) and not takes_more
+
+    def is_repeatable(self, function: Callable[..., Any] | None) -> bool:
+        """Return whether the author allows repeating a call of the step, or of a callback, that may have had an effect."""
+        if function is None or self.retry_policy or self.retry:
+            return True
+        if self.lost == "ask":
+            return False
+        if self._declares_lost and self.lost == "again":
+            return True
+        if self.lost == "undo" and function is self.function and self.undo and not self.read:
+            return True
+        return "ctx" in inspect.signature(function).parameters
+
+    def _declared_policy(self) -> RetryPolicy | None:
+        """Return the policy for the cluster, which keeps repeating a failed step in the background unless the step has one."""
+        is_checked = self.read is not None and not self.takes_result(self.read)
+        if is_checked or (self.is_repeatable(self.function) and self.is_repeatable(self.update)):
+            return self.retry_policy
+        return RetryPolicy()
 
     def _check_callback(self, option: str, function: Callable[..., Any] | None) -> None:
         """Detect misspelled parameters of an `undo`, `read` or `update` function before any step runs."""
@@ -171,6 +201,11 @@ class Step(Generic[Function]):
 
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
         """Map arguments to parameter names, raising `TypeError` as a normal call would."""
+        if (latest := REGISTRY.get(self.type, self)) is not self and latest._hides(self):  # noqa: SLF001 - same class
+            raise TypeError(
+                f"a call of {self.function.__qualname__} would run {latest.function.__qualname__}, because both are named "
+                f"{self.type}: give one of them another name with step(name='…::…')"
+            )
         if not self._has_been_called:
             # A forward reference could not be checked when the step was defined.
             check_annotation(self.result_hint, f"return annotation of {self.type}")
@@ -190,7 +225,7 @@ class Step(Generic[Function]):
             overlaps=self.overlaps,
             stateless=not self.stateful,
             undoes=self.undo is not None,
-            retry=declared_fields(self.retry_policy) if self.retry_policy else None,
+            retry=declared_fields(policy) if (policy := self._declared_policy()) else None,
         )
         for name, parameter in self.parameters.items():
             if name == self._var_keyword:
@@ -226,7 +261,7 @@ class Step(Generic[Function]):
             if number is None:
                 raise ValueError(f"expected {cls.__name__}, found None")
             if isinstance(data, float) and number != data:
-                _log.warning("%s: argument %s loses its fraction, because the parameter is annotated as int", self.type, name)
+                raise ValueError("expected an integer, found a fraction: round the value, or annotate the parameter as `float`")
         elif cls is str and name not in self.secret and (tag := tag_of(data)):
             found = "a string that is not valid Unicode" if tag == "str" else tag
             raise ValueError(f"expected str, found {found}: convert the value, or change the parameter's annotation")
@@ -320,14 +355,15 @@ def step(function: Callable[..., Any] | None = None, /, *, name: str | None = No
 
     Options:
         undo: Reverts the step.
-        undo_existing: Whether to call `undo` even if `read` found the object before the step ran. Set this option for a
-            step that edits an existing object.
+        undo_existing: Whether to call `undo` even if `read` found the object, or raised an exception, before the step
+            ran. Set this option for a step that edits an existing object, or whose `read` works only afterwards.
         read: Checks whether the step's object still exists. Returns the current result, True to keep the stored result,
             or None or False if the object is absent.
         update: Applies changed arguments in place. Returns the new result, or None to keep the stored result. Without
             `update`, the step is undone and run again.
         name: The resource type name in templates, such as `shop::Invoice`.
-        retry: Additional exception classes that cause a retry, or a `RetryPolicy`.
+        retry: Additional exception classes that cause a retry, or a `RetryPolicy`. Also declares that the step is safe
+            to repeat after a timeout or a dropped connection, as taking `ctx` does.
         lost: The recovery policy if the process died during a step that has no `read`. "again" reruns the step with the
             same `ctx.key`, "undo" undoes it first, and "ask" waits for an operator.
         secret: Names of arguments whose values are never displayed.

@@ -97,34 +97,41 @@ pub struct Revocation {
     pub revoked_by: Option<Text>,
 }
 
-/// A *cutoff* revokes all certificates issued up to a given time. Revocations are keyed by
-/// certificate fingerprint, so a cutoff uses a fake fingerprint: this prefix, which no real digest
-/// has, followed by the time. The time is big-endian, so the latest cutoff sorts last.
-const CUTOFF_PREFIX: [u8; 24] = [0; 24];
-/// How long a revocation created by `Revocation::all_until` is stored, in milliseconds: 50 years,
-/// longer than any certificate is valid.
+/// How far `anneal tls` backdates a new certificate to allow for clock skew, in milliseconds.
+pub const CERTIFICATE_BACKDATING_MS: u64 = 5 * 60 * 1000;
+
+/// How long a [`Cutoff`] is stored, in milliseconds: 50 years, longer than any certificate is valid.
 const CUTOFF_LIFETIME_MS: u64 = 50 * 365 * 24 * 60 * 60 * 1000;
 
-impl Revocation {
-    /// Creates a revocation of every certificate whose validity starts at or before `cutoff_ms`, in
-    /// milliseconds since the Unix epoch.
-    pub fn all_until(cutoff_ms: u64, name: Text, by: Option<Text>) -> Revocation {
+/// A revocation of the certificates that were issued up to a given time. **The discriminants are
+/// persisted.**
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cutoff {
+    All = 0,
+    /// Spares the certificates of members.
+    Clients = 1,
+}
+
+impl Cutoff {
+    /// Creates the revocation of the certificates whose validity starts at or before `cutoff_ms`,
+    /// in milliseconds since the Unix epoch.
+    pub fn revocation(self, cutoff_ms: u64, name: Text, by: Option<Text>) -> Revocation {
         Revocation {
-            fingerprint: cutoff_fingerprint(cutoff_ms),
+            fingerprint: self.fingerprint(cutoff_ms),
             name,
             not_after_ms: cutoff_ms.saturating_add(CUTOFF_LIFETIME_MS),
             revoked_ms: 0,
             revoked_by: by,
         }
     }
-}
 
-/// Returns the key for a revocation of all certificates issued up to `cutoff_ms`. Revocations are
-/// keyed by certificate fingerprint, so the key is a fake fingerprint that encodes the time.
-pub fn cutoff_fingerprint(cutoff_ms: u64) -> Digest {
-    let mut bytes = [0; 32];
-    let (prefix, time) = bytes.split_at_mut(CUTOFF_PREFIX.len());
-    prefix.copy_from_slice(&CUTOFF_PREFIX);
-    time.copy_from_slice(&cutoff_ms.to_be_bytes());
-    Digest(bytes)
+    /// Revocations are keyed by certificate fingerprint, so a cutoff uses a fake one: 23 zero bytes,
+    /// which no real digest has, the kind, and the time. The time is big-endian, so the latest
+    /// cutoff of each kind sorts last.
+    pub fn fingerprint(self, cutoff_ms: u64) -> Digest {
+        let mut bytes = [0; 32];
+        bytes[23] = self as u8;
+        bytes[24..].copy_from_slice(&cutoff_ms.to_be_bytes());
+        Digest(bytes)
+    }
 }

@@ -418,6 +418,8 @@ pub struct Settings {
     pub tells_per_entry: u32,
     /// Whether new stacks from the Heat API only report drift, instead of repairing it.
     pub heat_reports_drift: bool,
+    /// The value of [`StackOptions::recreates_missing`] for new stacks from the Heat API.
+    pub heat_recreates_missing: bool,
 }
 
 /// Returns how much of the [`Settings::items_per_entry`] budget one resource change uses: 1, plus 1
@@ -454,6 +456,7 @@ impl Default for Settings {
             items_per_entry: 500,
             tells_per_entry: 2_500,
             heat_reports_drift: true,
+            heat_recreates_missing: false,
         }
     }
 }

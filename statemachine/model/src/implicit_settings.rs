@@ -33,6 +33,7 @@ impl Settings {
             items_per_entry: ITEMS,
             tells_per_entry: NOTIFICATIONS,
             heat_reports_drift: false,
+            heat_recreates_missing: false,
         }
     }
 }

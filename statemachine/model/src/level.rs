@@ -178,6 +178,16 @@ pub enum Feature {
     /// After the cluster is restored from a backup, the rollback of a change that was unfinished in
     /// the backup holds the destruction of the restored objects, as it did at level 3.
     RollbacksSpareRestoredObjects,
+    /// Enables `StackOptions::has_limited_author`.
+    LimitedAuthors,
+    /// Drift repair recreates a stateful object only if a user has chosen the policy `heal`. Enables
+    /// `StackOptions::recreates_missing` and `Settings::heat_recreates_missing`.
+    ChosenRecreation,
+    /// A drift repair cannot use a permit to replace that a plan has left unused.
+    RepairsDropUnusedPermits,
+    /// A template does not retry an update or a delete that may have had an effect, if a built-in
+    /// type or a worker reports the failure as final.
+    UnrepeatableCalls,
 }
 
 impl Feature {
@@ -235,7 +245,9 @@ impl Feature {
             | Self::VoidedReads
             | Self::ApplyRecords
             | Self::CreateOrUpdate => 5,
+            Self::LimitedAuthors => 6,
             Self::RollbacksSpareRestoredObjects => 6,
+            Self::ChosenRecreation | Self::RepairsDropUnusedPermits | Self::UnrepeatableCalls => 6,
         }
     }
 }

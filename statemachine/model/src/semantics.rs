@@ -34,8 +34,8 @@ pub struct StackSemantics {
     /// An old object that a failed create may have overwritten is created again, because
     /// Terraform's next plan shows a create. A template updates the object.
     pub recreates_overwritten: bool,
-    /// An update or a deletion is retried even if the provider would end it. Terraform ends the
-    /// apply instead.
+    /// An update or a deletion is retried even if a plugin would end it. Terraform ends the apply
+    /// instead.
     pub retries_final_failures: bool,
     /// If a replacement fails after the old object was deleted, the old definition is created
     /// again. Terraform does not do so, because its plan does not include that create.
@@ -52,6 +52,9 @@ pub struct StackSemantics {
     /// An adopted object keeps its drift if the stack only reports drift, as after Heat's `stack
     /// adopt`. Terraform plans an update of an imported object.
     pub adopts_drift: bool,
+    /// Drift is repaired unless the user turns that off, so the policy alone is no sign of a choice.
+    /// Terraform never repairs in the background.
+    pub repairs_by_default: bool,
     /// An old object is not deleted if it may be the same as another object of the stack. Terraform
     /// deletes what its plan showed.
     pub keeps_possibly_shared_object: bool,
@@ -83,6 +86,7 @@ const TEMPLATE: StackSemantics = StackSemantics {
     rolls_back_without_plan: true,
     imports_over_vanished: true,
     adopts_drift: true,
+    repairs_by_default: true,
     keeps_possibly_shared_object: true,
     uses_latest_provider_block: false,
     applies_in_runs: false,
@@ -106,6 +110,7 @@ const CONFIGURATION: StackSemantics = StackSemantics {
     rolls_back_without_plan: false,
     imports_over_vanished: false,
     adopts_drift: false,
+    repairs_by_default: false,
     keeps_possibly_shared_object: false,
     uses_latest_provider_block: true,
     applies_in_runs: true,

@@ -151,6 +151,8 @@ pub enum HoldReason {
     },
     /// The object is missing, and would be recreated.
     Missing,
+    /// A drift check has found a stateful object missing, and no user has chosen the policy `heal`.
+    Vanished,
     /// A protected object would be deleted. No approval overrides the protection.
     Protected,
 }
@@ -163,7 +165,7 @@ impl HoldReason {
             Self::Creation => "create",
             Self::Update { .. } => "update",
             Self::Deletion | Self::Protected => "delete",
-            Self::MassVanish | Self::Missing => "recreate",
+            Self::MassVanish | Self::Missing | Self::Vanished => "recreate",
             Self::RecurringDrift | Self::EditedFile { .. } => "repair",
         }
     }
@@ -194,6 +196,7 @@ impl HoldReason {
             Self::Creation => Message::CreationHeld,
             Self::Update { reason } => Message::UpdateHeld { reason },
             Self::Missing => Message::MissingHeld,
+            Self::Vanished => Message::VanishedHeld,
             Self::Protected => Message::DeletionProtected,
         }
     }

@@ -11,7 +11,7 @@ use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
-use crate::permit::rule_set;
+use crate::permit::{is_protected, rule_set};
 use crate::row::{ID_SUFFIX_SEPARATOR, PendingStep, ReportedDrift};
 use crate::rules::placement::required_host;
 use crate::state::State;
@@ -234,10 +234,27 @@ fn is_object_owned(
 /// a drift check found missing.
 fn succeeds_vanished(state: &State, id: InstanceId, object: &ExistingObject) -> bool {
     let row = &state.instance(id).row;
+    let holds_recreation = state.has(Feature::ChosenRecreation);
+    // The template that brings the import has just replaced the hold with another search for the
+    // missing object. If the import were skipped, that search would end in a duplicate.
+    let is_rechecked = holds_recreation
+        && row.consent.is_missing
+        && row.is_present()
+        && state.wanted(id)
+        && state
+            .stack(state.stack_of(id))
+            .row
+            .semantics()
+            .imports_over_vanished;
+    if !rule_set(state).may_import_over(state, id) && !is_rechecked {
+        return false;
+    }
+    if object.is_leftover() {
+        // A search that finds no leftover ends in a create, which protection leaves to a plan.
+        return holds_recreation && !is_protected(state, row.resource);
+    }
     let held = row.physical_id.clone().unwrap_or_default();
-    rule_set(state).may_import_over(state, id)
-        && !object.is_leftover()
-        && !is_same_object(state.type_name_of(id), &held, &object.physical_id)
+    !is_same_object(state.type_name_of(id), &held, &object.physical_id)
 }
 
 fn check_import(state: &State, id: ResourceId, object: &ExistingObject) -> Result<(), Rejection> {

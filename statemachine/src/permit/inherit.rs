@@ -5,6 +5,7 @@
 //! row for each dependent, and no graph traversal.
 
 use crate::id::{InstanceId, ResourceId};
+use crate::level::Feature;
 use crate::permit::{is_failed_create, is_unproven_leftover, legacy, live_grant};
 use crate::row::{ActionSet, Grant, GrantSource, Origin};
 use crate::state::State;
@@ -72,6 +73,13 @@ pub(crate) fn effective_grant(state: &State, id: ResourceId, index: u64) -> Opti
     let has_changed = |origin| changed_inputs(state, id, origin, since).next().is_some();
     let mut grant = own;
     if has_changed(Origin::Automatic) {
+        if let Some(planned) = own
+            && planned.source() == GrantSource::Plan
+            && is_changed_only_by_repair(state, id)
+        {
+            let rest = ActionSet::DELETE.when(planned.allows(ActionSet::DELETE));
+            grant = Some(planned.with_actions(rest));
+        }
         grant = Some(after_automatic_change(state, id, grant, index));
     }
     if has_changed(Origin::Submission) {
@@ -85,6 +93,30 @@ pub(crate) fn effective_grant(state: &State, id: ResourceId, index: u64) -> Opti
         });
     }
     grant
+}
+
+/// Returns whether the plan turned out to have no work for the resource, so that only a drift repair
+/// that began after the plan can have changed the resource's inputs.
+fn is_changed_only_by_repair(state: &State, id: ResourceId) -> bool {
+    let resource = state.resource(id);
+    let stack = &state.stack(resource.row.stack).row;
+    let is_untouched = |current: InstanceId| {
+        let row = &state.instance(current).row;
+        resource.definition() == Some(row.definition)
+            && row.fingerprint.is_some()
+            && row.drift.is_none()
+            && state.wanted(current)
+    };
+    let has_planned_input = || {
+        changed_inputs(state, id, Origin::Plan, stack.permits.expired_at)
+            .next()
+            .is_some()
+    };
+    state.has(Feature::RepairsDropUnusedPermits)
+        && stack.consent.drifted_at > stack.consent.planned_at
+        && resource.unsettled == 0
+        && resource.current.is_some_and(is_untouched)
+        && !has_planned_input()
 }
 
 /// Extends `before` for a change to the resource's inputs that no user requested.

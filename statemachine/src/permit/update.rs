@@ -32,6 +32,8 @@ pub(crate) enum GrantUpdate<'a> {
     Requested(ResourceId, ActionSet),
     /// A user asks for another attempt at a resource that has failed or is held.
     Retried(ResourceId),
+    /// A drift check starts a repair of the resource. Must precede `Drifted`.
+    RepairBegins(ResourceId),
     /// The object has drifted, or external data must be read again.
     Drifted(ResourceId),
     /// An instance that is still needed is forgotten. `had_data` is set if its object was stateful.

@@ -4,10 +4,13 @@ use crate::command::{DriftObservation, DriftPolicy, ObserveItem, Policy};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::InstanceId;
+use crate::level::Feature;
 use crate::message::Message;
 use crate::permit::GrantUpdate;
-use crate::row::{Hold, ObservedState, ReportedDrift};
-use crate::rules::repair_limit::is_recreation_protected;
+use crate::row::{Hold, ObservedState, ReportedDrift, StackRow};
+use crate::rules::repair_limit::{
+    hold_of_unchosen_recreation, is_recreation_protected, is_recreation_unchosen,
+};
 use crate::rules::stalled_repair::is_repair_stalled;
 use crate::state::State;
 
@@ -31,6 +34,25 @@ pub(crate) fn drift_policy(state: &State, id: InstanceId) -> DriftPolicy {
         .policy()
         .and_then(of_policy)
         .unwrap_or(state.stack(resource.row.stack).row.options.drift)
+}
+
+/// Returns whether a user has chosen `heal` for the stack, so that its repairs may recreate stateful
+/// objects.
+pub(crate) fn stack_heals(state: &State, stack: &StackRow) -> bool {
+    stack.options.drift == DriftPolicy::Heal
+        && (stack.options.recreates_missing
+            || !stack.semantics().repairs_by_default
+            || !state.has(Feature::ChosenRecreation))
+}
+
+/// Returns whether a user has chosen `heal` for the instance's resource, or else for its stack.
+pub(crate) fn is_heal_chosen(state: &State, id: InstanceId) -> bool {
+    let resource = state.resource(state.instance(id).row.resource);
+    match resource.policy().and_then(|policy| policy.drift) {
+        _ if !state.has(Feature::ChosenRecreation) => true,
+        Some(policy) => policy == DriftPolicy::Heal,
+        None => stack_heals(state, &state.stack(resource.row.stack).row),
+    }
 }
 
 impl ApplyContext<'_> {
@@ -70,6 +92,7 @@ impl ApplyContext<'_> {
             None
         } else {
             self.check_edited_file(item)
+                .or_else(|| hold_of_unchosen_recreation(self.state, id, drift))
                 .or_else(|| self.check_brakes(id, drift))
         };
         let is_unrepaired = report_only || hold.is_some();
@@ -88,6 +111,8 @@ impl ApplyContext<'_> {
             });
             self.track_drift(id, true);
         } else {
+            let owner = self.state.instance(id).row.resource;
+            self.update_grants(GrantUpdate::RepairBegins(owner));
             self.repair_drift(id, drift);
         }
         true
@@ -149,7 +174,10 @@ impl ApplyContext<'_> {
         let should_repair = drift_policy(self.state, id) == DriftPolicy::Heal
             && !row.is_repair_held()
             && !row.consent.is_missing;
-        if should_repair && is_recreation_protected(self.state, id, drift) {
+        if should_repair
+            && (is_recreation_protected(self.state, id, drift)
+                || is_recreation_unchosen(self.state, id, drift))
+        {
             self.set_hold(id, Hold::Missing);
             return false;
         }

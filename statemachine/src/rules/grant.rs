@@ -23,6 +23,7 @@ use crate::rules::cascade::cascade_source;
 use crate::rules::drift::drift_policy;
 use crate::rules::hold::hold_reason;
 use crate::rules::legacy;
+use crate::rules::repair_limit::{is_recreation_protected, is_recreation_unchosen};
 use crate::rules::rollback::{
     Loss, begin_change, had_deletable_object, move_loss, record_loss, spare_existing_objects,
 };
@@ -63,6 +64,7 @@ fn apply(context: &mut ApplyContext<'_>, update: GrantUpdate<'_>) {
         Approved(stack, approval) => approve(context, stack, approval),
         Requested(id, actions) => grant(context, id, actions),
         Retried(id) => renew_grant(context, id),
+        RepairBegins(id) => withhold_unused_permits(context, id),
         Drifted(id) | Vanished { id, .. } => record_drift(context, id),
         Evaluated(id) => inherit_grant(context, id),
         CascadeEvaluated(id) => inherit_cascade_grant(context, id),
@@ -330,6 +332,28 @@ fn set_imported(context: &mut ApplyContext<'_>, id: InstanceId, is_imported: boo
     }
 }
 
+/// Keeps a drift repair from using the permits of an unfinished plan. A settled resource has such
+/// permits only for an expansion that has not come, and they last until the whole stack converges.
+fn withhold_unused_permits(context: &mut ApplyContext<'_>, id: ResourceId) {
+    let resource = context.state.resource(id);
+    let stack = resource.row.stack;
+    let is_settled = resource.settled;
+    let row = &context.state.stack(stack).row;
+    let has_unfinished_plan = row.consent.planned_at > row.permits.expired_at;
+    if !has_unfinished_plan || !context.state.has(Feature::RepairsDropUnusedPermits) {
+        return;
+    }
+    // The dependents compare this index with that of the plan, once they inherit the repair.
+    context.edit_stack(stack).consent.drifted_at = context.index;
+    if is_settled
+        && let Some(grant) = live_grant(context.state, id)
+        && grant.source() == GrantSource::Plan
+    {
+        let rest = ActionSet::DELETE.when(grant.allows(ActionSet::DELETE));
+        set_grant(context, id, Some(grant.with_actions(rest)));
+    }
+}
+
 /// Grants the in-place repair of drift, or the reading of new external data.
 fn record_drift(context: &mut ApplyContext<'_>, id: ResourceId) {
     let before = pending_grant(context.state, id, context.index);
@@ -537,14 +561,20 @@ fn approve_held(context: &mut ApplyContext<'_>, id: InstanceId, reason: &HoldRea
         }
         HoldReason::Creation => grant(context, owner, ActionSet::CREATE | ActionSet::UPDATE),
         HoldReason::Update { .. } => grant(context, owner, ActionSet::UPDATE),
-        HoldReason::Missing => {
+        HoldReason::Missing | HoldReason::Vanished => {
             // The new id results from drift, so a pending edit must not replace the dependents.
             record_drift(context, owner);
             context.recreate(id);
         }
-        HoldReason::MassVanish
-        | HoldReason::RecurringDrift
-        | HoldReason::EditedFile { .. }
-        | HoldReason::Protected => {}
+        HoldReason::MassVanish | HoldReason::RecurringDrift | HoldReason::EditedFile { .. } => {
+            // Left to the drift policy, an approved recreation would be held a second time.
+            if let Some(drift) = context.state.instance(id).row.drift
+                && is_recreation_unchosen(context.state, id, drift)
+                && !is_recreation_protected(context.state, id, drift)
+            {
+                context.repair_drift(id, drift);
+            }
+        }
+        HoldReason::Protected => {}
     }
 }

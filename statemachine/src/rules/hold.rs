@@ -11,6 +11,7 @@ use crate::permit::{
 use crate::row::{Hold, ReportedDrift};
 use crate::rules::cascade::cascade_source;
 use crate::rules::current::is_type_change_due;
+use crate::rules::repair_limit::is_recreation_unchosen;
 use crate::state::State;
 
 const FAILED_RECREATE: &str =
@@ -80,11 +81,21 @@ pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
         Hold::MassVanish => HoldReason::MassVanish,
         Hold::RecurringDrift => HoldReason::RecurringDrift,
         Hold::EditedFile { path } => HoldReason::EditedFile { path: path.clone() },
+        Hold::Missing if lacks_only_heal(state, id) => HoldReason::Vanished,
         Hold::Missing => HoldReason::Missing,
         Hold::Update { reason, .. } => HoldReason::Update {
             reason: reason.clone(),
         },
     })
+}
+
+/// Returns whether drift repair would recreate the missing object if a user had chosen `heal`.
+fn lacks_only_heal(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    row.drift
+        .is_some_and(|drift| is_recreation_unchosen(state, id, drift))
+        && !row.consent.is_missing
+        && !is_protected(state, row.resource)
 }
 
 impl ApplyContext<'_> {

@@ -1,6 +1,6 @@
-//! Suspends automatic drift repair in two cases where repairing is probably wrong. Either many
-//! objects of one provider are reported missing at once, or an object drifts again after every
-//! repair.
+//! Suspends automatic drift repair where repairing may be wrong: a stateful object is reported
+//! missing and nobody has chosen `heal`, many objects of one provider are reported missing at once,
+//! or an object drifts again after every repair.
 //!
 //! All replicas must agree on the limits below, so changing a limit requires a new [`Feature`].
 
@@ -10,7 +10,7 @@ use crate::id::{InstanceId, StackId, Text};
 use crate::level::Feature;
 use crate::permit::{is_protected, is_stateful, must_keep_missing};
 use crate::row::{Hold, RepairStreak, ReportedDrift, VanishCount, is_plugin_type};
-use crate::rules::drift::drift_policy;
+use crate::rules::drift::{drift_policy, is_heal_chosen};
 use crate::state::State;
 
 /// The minimum number of missing objects of one provider that counts as a mass disappearance. Such
@@ -116,14 +116,10 @@ impl ApplyContext<'_> {
         if is_recreation_protected(self.state, id, drift) {
             return Some(Hold::Missing);
         }
-        let (stack, provider) = stack_and_provider(self.state, id);
-        let threshold = mass_vanish_threshold(self.state, stack, &provider);
-        let stack = &self.state.stack(stack).row;
-        let is_mass =
-            |it: &VanishCount| it.provider == provider && u64::from(it.count) >= threshold;
-        if drift == ReportedDrift::Vanished && stack.consent.vanished.iter().any(is_mass) {
+        if drift == ReportedDrift::Vanished && is_mass_vanish(self.state, id) {
             return Some(Hold::MassVanish);
         }
+        let stack = &self.state.stack(self.state.stack_of(id)).row;
         let now_ms = self.stamp.state_ms;
         let interval_ms = stack.options.observe_interval_ms;
         let window_ms = interval_ms.saturating_add(interval_ms / 2 + CHECK_SLACK_MS);
@@ -149,6 +145,38 @@ pub(crate) fn is_recreation_protected(state: &State, id: InstanceId, drift: Repo
     drift == ReportedDrift::Vanished
         && must_keep_missing(state, id)
         && is_protected(state, state.instance(id).row.resource)
+}
+
+/// Returns whether repairing `drift` would run the create of a stateful object, although no user has
+/// chosen that. A failing service can look like a missing object, and the create could then erase it.
+pub(crate) fn is_recreation_unchosen(state: &State, id: InstanceId, drift: ReportedDrift) -> bool {
+    drift == ReportedDrift::Vanished && must_keep_missing(state, id) && !is_heal_chosen(state, id)
+}
+
+/// Returns the hold of a recreation that no user has chosen, unless [`ApplyContext::check_brakes`]
+/// has a more specific reason to hold that recreation.
+pub(crate) fn hold_of_unchosen_recreation(
+    state: &State,
+    id: InstanceId,
+    drift: ReportedDrift,
+) -> Option<Hold> {
+    let row = &state.instance(id).row;
+    let is_held = row.is_repair_held() && row.drift == Some(drift);
+    let must_hold = is_recreation_unchosen(state, id, drift)
+        && state.wanted(id)
+        && !is_held
+        && !is_mass_vanish(state, id);
+    must_hold.then_some(Hold::Missing)
+}
+
+/// Returns whether too many objects of the instance's provider have gone missing recently.
+fn is_mass_vanish(state: &State, id: InstanceId) -> bool {
+    let (stack, provider) = stack_and_provider(state, id);
+    let threshold = mass_vanish_threshold(state, stack, &provider);
+    let counts = &state.stack(stack).row.consent.vanished;
+    counts
+        .iter()
+        .any(|it| it.provider == provider && u64::from(it.count) >= threshold)
 }
 
 /// Returns how many missing objects of `provider` stop the repairs.

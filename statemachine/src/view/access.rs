@@ -1,7 +1,7 @@
 //! Queries for access tokens and certificate revocations.
 
 use crate::StateMachine;
-use crate::access::{Revocation, Token, cutoff_fingerprint};
+use crate::access::{Cutoff, Revocation, Token};
 use crate::digest::Digest;
 
 impl StateMachine {
@@ -20,12 +20,11 @@ impl StateMachine {
         self.state.revoked.get(fingerprint)
     }
 
-    /// Returns the [blanket revocation](Revocation::all_until) that covers a certificate whose
-    /// validity starts at `not_before_ms` (since the Unix epoch), if any.
-    pub fn revoked_by_cutoff(&self, not_before_ms: u64) -> Option<&Revocation> {
-        let later = cutoff_fingerprint(not_before_ms)..=cutoff_fingerprint(u64::MAX);
-        let mut cutoffs = self.state.revoked.range(later);
-        cutoffs.next_back().map(|(_, revoked)| revoked)
+    /// Returns whether a cutoff of this kind covers a certificate whose validity starts at
+    /// `not_before_ms`, in milliseconds since the Unix epoch.
+    pub fn is_cut_off(&self, kind: Cutoff, not_before_ms: u64) -> bool {
+        let later = kind.fingerprint(not_before_ms)..=kind.fingerprint(u64::MAX);
+        self.state.revoked.range(later).next().is_some()
     }
 
     /// Returns all certificate revocations in fingerprint order.

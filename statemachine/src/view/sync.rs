@@ -10,6 +10,7 @@ use crate::command::StackAction;
 use crate::id::{InstanceId, ResourceId, StackId};
 use crate::level::Feature;
 use crate::row::{LastAction, StackActionResult, StackRow};
+use crate::rules::drift::stack_heals;
 use crate::rules::stalled_repair::is_repair_stalled;
 use crate::view::{Phase, PhaseCounts, StackView, Status};
 
@@ -69,6 +70,11 @@ impl StackView<'_> {
 }
 
 impl StateMachine {
+    /// Returns whether the stack's drift policy is `heal`, which also recreates stateful objects.
+    pub fn heals(&self, stack: &StackRow) -> bool {
+        stack_heals(&self.state, stack)
+    }
+
     /// Returns the sync status of a stack.
     pub fn stack_sync(&self, stack: &StackView<'_>) -> SyncStatus {
         // Drift checks skip resources with pending work, and cannot reach a lost host.

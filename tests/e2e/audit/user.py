@@ -137,7 +137,7 @@ class User:
 
     def to_revision(self, number: int) -> Change:
         declaration = self.revisions[number]
-        command = ("stack", "rollback", STACK, "--to", str(number))
+        command = ("stack", "rollback", STACK, "--to", str(number), "--yes")
         return Change(command, declaration, self._implied(declaration))
 
     def submit(self, change: Change, fault: Fault | None = None) -> bool:
@@ -175,7 +175,7 @@ class User:
     def undo(self, expected: Declaration | None = None) -> None:
         """Rolls back a revision that has not converged. A success must restore `expected`, if that is given."""
         self.record(RolledBack())
-        if self.run("stack", "rollback", STACK, WAIT).code == 0 and not self.has_drift:
+        if self.run("stack", "rollback", STACK, "--yes", WAIT).code == 0 and not self.has_drift:
             current = self.current()
             self.report_success(current if expected is None else expected)
 

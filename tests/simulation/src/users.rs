@@ -264,14 +264,19 @@ pub fn stack_named(reference: &ReferenceModel, name: &str) -> Option<StackId> {
 }
 
 fn random_options(rng: &mut SimRng) -> StackOptions {
+    let on_failure = match rng.below(4) {
+        0 => OnFailure::Halt,
+        1 => OnFailure::Rollback,
+        _ => OnFailure::Continue,
+    };
+    let timeout_ms = rng.percent(15).then(|| rng.between(500, 20_000));
+    // A quarter of the stacks report drift, a quarter repair it, and the others heal.
+    let drift_percentile = rng.below(100);
     StackOptions {
-        on_failure: match rng.below(4) {
-            0 => OnFailure::Halt,
-            1 => OnFailure::Rollback,
-            _ => OnFailure::Continue,
-        },
-        timeout_ms: rng.percent(15).then(|| rng.between(500, 20_000)),
-        drift: if rng.percent(25) {
+        on_failure,
+        timeout_ms,
+        recreates_missing: drift_percentile >= 50,
+        drift: if drift_percentile < 25 {
             DriftPolicy::Report
         } else {
             DriftPolicy::Heal

@@ -149,8 +149,8 @@ pub(crate) struct Resolve {
 /// Arguments of `anneal resource mark`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "If the stack's drift policy is heal, the object is replaced immediately. Otherwise it \
-     is replaced by the stack's next change. The old object is deleted first, unless the \
+    after_help = "If the stack's drift policy is report, the object is replaced by the stack's next \
+     change. Otherwise it is replaced immediately. The old object is deleted first, unless the \
      template sets `replacement_policy: create_first`."
 )]
 pub(crate) struct Mark {

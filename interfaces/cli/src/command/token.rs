@@ -33,9 +33,9 @@ pub(crate) enum Token {
 #[command(
     after_help = "To use the token, set ANNEAL_TOKEN, or save the token to a file and pass \
      --token-file:\n  anneal token create deploy --role operator --namespace web > \
-     web.token\n\nAn operator can run commands on the members' machines, unless the \
-     namespace has a policy (see `anneal namespace`). Without --namespace, the role applies to all namespaces and to the \
-     cluster itself."
+     web.token\n\nUntil the namespace has a policy (see `anneal namespace`), such a token can use \
+     no providers, commands or files. Without --namespace, the role applies to all namespaces and \
+     to the cluster itself, and an operator can run commands on the members' machines."
 )]
 pub(crate) struct Create {
     /// Name that describes the token's purpose [default: the role]
@@ -133,7 +133,7 @@ impl Create {
             let created =
                 client.create_token(&request, &token, &name, grants.clone(), self.expires.0);
             created.await.map_err(failure)?;
-            warn_about_missing_policies(client, &grants).await;
+            explain_missing_policies(client, &grants).await;
             let mut out = Out::new();
             match ctx.format() {
                 OutputFormat::Table => {
@@ -181,37 +181,31 @@ impl Create {
     }
 }
 
-/// Warns if a new token may change stacks in a namespace that no policy restricts. A misspelled
-/// namespace is a possible cause.
-async fn warn_about_missing_policies(client: &anneal_client::Client, grants: &[v1::Grant]) {
+/// Tells what a new token can do in a namespace that has no policy.
+async fn explain_missing_policies(client: &anneal_client::Client, grants: &[v1::Grant]) {
     for grant in grants {
         let name = grant
             .namespace
             .as_deref()
             .unwrap_or(super::policy::DEFAULT_POLICY);
-        // The token exists already, so a failed read leads to the warning instead of an error.
-        if client
-            .get_namespace(name)
-            .await
-            .is_ok_and(|info| info.policy.is_some())
-        {
-            continue;
-        }
-        let (cause, advice) = match (grant.role.as_str(), &grant.namespace) {
-            ("operator", None) => (
-                "the token can use any namespace that has no policy".to_owned(),
-                "restrict the token to one namespace with --namespace",
-            ),
-            ("operator" | "admin", Some(name)) => (
-                format!("the token can use namespace {name}, which has no policy"),
-                "set a policy with `anneal namespace set`",
+        let message = match (grant.role.as_str(), &grant.namespace) {
+            ("operator", None) => {
+                "warning: the token can use any namespace that has no policy, so \
+                 its holder can run commands as the OS user of the cluster members, which is often \
+                 root; restrict the token to one namespace with --namespace"
+                    .to_owned()
+            }
+            ("operator" | "admin", Some(_)) => format!(
+                "namespace {name} has no policy, so the token can use no providers, commands or \
+                 files there. To allow them, run `anneal namespace set {name} --user UID`"
             ),
             _ => continue,
         };
-        output::note(&format!(
-            "warning: {cause}, so its holder can run commands as the OS user of the cluster \
-             members, which is often root; {advice}"
-        ));
+        // The token exists already, so a failed read leads to the message instead of an error.
+        let info = client.get_namespace(name).await;
+        if !info.is_ok_and(|info| info.policy.is_some()) {
+            output::note(&message);
+        }
     }
 }
 

@@ -23,7 +23,9 @@ pub(crate) enum OnFailure {
 /// Policy for handling changes that occur outside Anneal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Drift {
-    /// Repair the drift.
+    /// Repair the drift, but ask before recreating a missing stateful object.
+    Repair,
+    /// Repair the drift, and recreate every missing object.
     Heal,
     /// Report the drift without repairing it.
     Report,
@@ -52,8 +54,8 @@ pub(crate) struct StackOptions {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) timeout: Option<Duration>,
 
-    /// Policy when drift is detected: heal (repair the drift) or report [default: heal, or report
-    /// for a Terraform configuration]
+    /// Policy when drift is detected: repair (ask before recreating a missing stateful object),
+    /// heal (recreate it too) or report [default: repair, or report for a Terraform configuration]
     #[arg(long, value_name = "POLICY", value_enum, hide_possible_values = true)]
     pub(crate) drift: Option<Drift>,
 
@@ -183,6 +185,7 @@ impl From<StackOptions> for v1::StackOptions {
         };
         let drift = match options.drift {
             None => v1::DriftPolicy::Unspecified,
+            Some(Drift::Repair) => v1::DriftPolicy::Repair,
             Some(Drift::Heal) => v1::DriftPolicy::Heal,
             Some(Drift::Report) => v1::DriftPolicy::Report,
         };

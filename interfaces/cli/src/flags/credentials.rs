@@ -31,8 +31,8 @@ pub(crate) struct CredentialFlags {
     )]
     pass_file: Vec<String>,
 
-    /// What may use the cluster's credentials, although the stack's runs pass their own: this `run`
-    /// (the default), or from now on the drift `checks`. `never` takes the latter back
+    /// What may use the cluster's credentials, variables and home files instead of yours: this
+    /// `run` (the default), or from now on the drift `checks`. `never` takes the latter back
     #[arg(
         long,
         value_name = "USE",

@@ -96,7 +96,8 @@ pub(crate) struct StateFlags {
     pub(crate) start_empty: bool,
 
     /// Write the stack's state to the configuration's backend after this and every later change.
-    /// `false` ends that, and `resume` continues after someone else has written to the backend
+    /// A new stack does so by default. `false` ends that, and `resume` continues after someone else
+    /// has written to the backend
     #[arg(
         long,
         value_name = "MODE",

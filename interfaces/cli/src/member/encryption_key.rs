@@ -31,3 +31,13 @@ pub(crate) fn take() {
 pub(crate) fn from_env() -> Option<KeySource> {
     ENV_KEY.get().cloned().map(KeySource::Text)
 }
+
+/// Returns the key that `anneal serve` would take from the environment, if any. That command also
+/// reads each of its flags from a variable.
+pub(crate) fn of_member_from_env() -> Option<KeySource> {
+    let variable = |name| env::var_os(name).filter(|value| !value.is_empty());
+    let file = variable("ANNEAL_ENCRYPTION_KEY_FILE").map(|path| KeySource::File(path.into()));
+    let command = variable("ANNEAL_ENCRYPTION_KEY_COMMAND")
+        .map(|command| KeySource::Command(command.to_string_lossy().into_owned()));
+    file.or(command).or_else(from_env)
+}

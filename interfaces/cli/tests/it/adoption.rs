@@ -43,7 +43,9 @@ fn rollback_holds_the_deletion_of_an_adopted_directory() {
     fs::write(dir.join("orders/1"), "paid").unwrap();
     assert_eq!(up(&format!("{FIRST}{ADDED}")), 3);
 
-    let rollback = anneal_in(dir, &["stack", "rollback", "shop", "--wait"]);
+    let refusal = anneal_in(dir, &["stack", "rollback", "shop", "--wait"]).stderr;
+    assert!(refusal.contains("no terminal to ask on"), "{refusal}");
+    let rollback = anneal_in(dir, &["stack", "rollback", "shop", "--wait", "--yes"]);
     let output = rollback.stdout + &rollback.stderr;
     assert!(output.contains("needs approval"), "{output}");
     assert!(dir.join("orders/1").exists());

@@ -41,7 +41,7 @@ fn every_revision_records_its_author() {
         ),
         (
             &[("ANNEAL_BY", "carol")],
-            &["stack", "rollback", "shop", "--to", "1", "--wait"],
+            &["stack", "rollback", "shop", "--to", "1", "--wait", "-y"],
         ),
         (&[("ANNEAL_BY", "dave")], &["stack", "delete", "shop"]),
     ];

@@ -100,6 +100,7 @@ fn create_database_stack(read: &str) -> TempDir {
 resources:
   database:
     type: Anneal::Command
+    drift: heal
     properties:
       create: 'touch HOME/made'
       read: 'READ; test -e HOME/made'
@@ -267,7 +268,7 @@ resources:
     };
     let hint = "anneal stack resume shop --wait";
     fs::create_dir(dir.join("parent")).expect("a directory");
-    run(&["up", "shop.yaml", "--allow-destructive-repair"]);
+    run(&["up", "shop.yaml", "--drift", "heal"]);
     assert!(!run(&["stack", "check", "shop"]).contains(hint));
 
     // Without the parent directory, the repair cannot finish before the check exits.

@@ -56,6 +56,9 @@ pub(crate) struct MoveState {
     /// Whether the stack repaired drift before its move to Heat.
     #[serde(default)]
     pub(crate) repairs_drift: bool,
+    /// Whether those repairs also recreated stateful objects.
+    #[serde(default)]
+    pub(crate) recreates_missing: bool,
     /// The properties that the user has allowed Anneal to update, by resource.
     #[serde(default)]
     pub(crate) accepted: BTreeMap<String, Vec<String>>,
@@ -76,6 +79,7 @@ impl MoveState {
             adopted_id: None,
             environments: Vec::new(),
             repairs_drift: false,
+            recreates_missing: false,
             accepted: BTreeMap::new(),
             failure: String::new(),
         }

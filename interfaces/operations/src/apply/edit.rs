@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use anneal_client::conflict::Conflict;
 use anneal_client::{Goal, v1};
 use anneal_report::exit::{Failure, Outcome};
 use anneal_tf_workdir::origin::Stage;
@@ -9,6 +10,7 @@ use anneal_tf_workdir::publishing;
 use async_trait::async_trait;
 
 use super::directory::staleness;
+use crate::conflicts;
 use crate::context::Context;
 use crate::diagnostics;
 use crate::follow::{CommittedChange, wait_quietly};
@@ -144,6 +146,7 @@ async fn try_edit(
     approval: Approval<'_>,
 ) -> Outcome<Attempted<Edited>> {
     let request = &change.request;
+    conflicts::refuse(&change.conflicts)?;
     let plan = running::plan(ctx, session, request).await?;
     if plan.resources.is_empty() && !plan.summary.has_changes {
         return Ok(Ok(Edited::Applied(Vec::new())));
@@ -151,6 +154,7 @@ async fn try_edit(
     if !approval(&plan.resources)? {
         return Ok(Ok(Edited::Planned(plan.resources)));
     }
+    conflicts::refuse(&Conflict::among(&plan.summary.warnings))?;
     diagnostics::require_applicable(ctx, &plan)?;
     ctx.notify(Notice::PlanWarnings(&plan.summary.warnings));
     let (client, stage) = (Some(session.cluster()), Stage::before_apply(&plan.summary));

@@ -7,6 +7,7 @@ mod duplicates;
 pub mod edit;
 pub mod holds;
 pub mod review;
+mod rollback;
 pub mod run;
 mod saved;
 mod template;

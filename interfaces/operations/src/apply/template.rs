@@ -8,6 +8,7 @@ use super::driver::{Commit, Driver};
 use super::holds::Asked;
 use crate::client_error::failure;
 use crate::computed::ComputedPlan;
+use crate::conflicts;
 use crate::context::Context;
 use crate::options::Execution;
 use crate::plan::request::PlanRequest;
@@ -60,9 +61,10 @@ impl Attempt for TemplateAttempt<'_> {
             request,
             has_answers,
         } = self;
+        conflicts::require_person(driver.ctx, driver.execution, &request.conflicts)?;
         // An invalid request must fail before any answer is recorded.
         let plan = request.compute(driver.ctx, driver.session).await?;
-        if !*has_answers {
+        if !*has_answers && !conflicts::are_in(&plan.summary) {
             let intent = Intent {
                 destroys: request.destroys_stack(),
                 source: Source::Template {
@@ -99,8 +101,9 @@ pub(super) async fn review(
     question: Option<String>,
 ) -> Outcome<Attempted<()>> {
     let (ctx, session, stack) = (driver.ctx, driver.session, request.stack());
-    request.warn(ctx, &plan.summary.warnings);
-    if !plan.has_changes() {
+    let warnings = &plan.summary.warnings;
+    request.warn(ctx, &conflicts::other_warnings(warnings));
+    if !plan.has_changes() && !conflicts::are_in(&plan.summary) {
         request.record_place(ctx);
         request.link_unchanged(ctx, session, &plan).await?;
         if ctx.is_json() {
@@ -116,8 +119,9 @@ pub(super) async fn review(
     if let Some(warning) = warning_about_template(ctx, session.cluster(), request, deleted).await {
         ctx.note(&warning);
     }
+    let accepted = conflicts::present(ctx, driver.execution, warnings)?;
     (driver.confirm(stack, request.destroys_stack(), question)).await?;
-    (request.submit(driver, plan.summary.plan_id, &plan.resources)).await
+    (request.submit(driver, plan.summary.plan_id, &plan.resources, accepted)).await
 }
 
 impl PlanRequest {
@@ -153,12 +157,16 @@ impl PlanRequest {
     pub async fn confirm_and_apply(mut self, driver: Driver<'_>, question: String) -> Outcome {
         self.options.is_auto_approved = driver.execution.is_approved;
         let plan = self.compute(driver.ctx, driver.session).await?;
-        self.warn(driver.ctx, &plan.summary.warnings);
+        let warnings = &plan.summary.warnings;
+        self.warn(driver.ctx, &conflicts::other_warnings(warnings));
         if plan.has_changes() {
             driver.show(&plan)?;
+        }
+        let accepted = conflicts::present(driver.ctx, driver.execution, warnings)?;
+        if plan.has_changes() || !accepted.is_empty() {
             driver.confirm(self.stack(), false, Some(question)).await?;
         }
-        let submitted = self.submit(driver, plan.summary.plan_id, &plan.resources);
+        let submitted = self.submit(driver, plan.summary.plan_id, &plan.resources, accepted);
         submitted
             .await?
             .map_err(|reason| reason.into_failure(driver.ctx))
@@ -166,7 +174,7 @@ impl PlanRequest {
 
     /// Applies the plan `plan_id`, which the user has seen earlier.
     pub async fn apply(self, driver: Driver<'_>, plan_id: String) -> Outcome {
-        self.submit(driver, plan_id, &[])
+        self.submit(driver, plan_id, &[], Vec::new())
             .await?
             .map_err(|reason| reason.into_failure(driver.ctx))
     }
@@ -178,9 +186,12 @@ impl PlanRequest {
         driver: Driver<'_>,
         plan_id: String,
         resources: &[v1::PreviewResource],
+        accepted_conflicts: Vec<String>,
     ) -> Outcome<Attempted<()>> {
         let (stack, mut submission) = (self.stack(), self.submission.clone());
         submission.plan_id = Some(plan_id);
+        let mut options = self.options.clone();
+        options.accepted_conflicts = accepted_conflicts;
         let commit = Commit {
             own_changes: None,
             has_all_outputs: None,
@@ -190,7 +201,7 @@ impl PlanRequest {
             is_last: true,
         };
         let send = async {
-            let reply = driver.session.cluster().apply(&submission, &self.options);
+            let reply = driver.session.cluster().apply(&submission, &options);
             let reply = status::during(driver.ctx, VERIFYING, reply).await?;
             self.record_place(driver.ctx);
             Ok(reply)

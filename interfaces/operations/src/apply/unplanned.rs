@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use anneal_client::{Goal, StackName, v1};
+use anneal_client::{Goal, StackName, codes, v1};
 use anneal_report::exit::{Failure, Outcome};
 use anneal_report::summary::ChangeSummary;
 
@@ -10,6 +10,7 @@ use super::driver::Driver;
 use super::unnamed::confirm_template;
 use crate::client_error::{failure, with_sources};
 use crate::cluster::Cluster;
+use crate::conflicts;
 use crate::context::Context;
 use crate::follow::{
     CommittedChange, Headline, RefreshResult, finish_change, finish_with_goal, is_untouched_since,
@@ -20,6 +21,9 @@ use crate::plan::request::PlanRequest;
 use crate::select::mistakes;
 use crate::select::target::{self, Target};
 use crate::session::{Listening, Purpose, Session};
+
+/// The number of actions that the cluster accepts in one approval.
+const MAX_APPROVALS: usize = 1_000;
 
 /// Builds the request of `up` for the template that `argument` and `change` select.
 pub async fn request(
@@ -52,6 +56,7 @@ pub async fn up(driver: Driver<'_>, request: &mut PlanRequest, refreshes: bool) 
         session,
         execution,
     } = driver;
+    confirm_conflicts(driver, request).await?;
     request.confirm_duplicates(driver).await?;
     confirm_template(driver, request).await?;
     let reply = session
@@ -68,10 +73,27 @@ pub async fn up(driver: Driver<'_>, request: &mut PlanRequest, refreshes: bool) 
     .await
 }
 
+/// If `request` has conflicts, shows its plan and asks. Only that plan is then applied.
+async fn confirm_conflicts(driver: Driver<'_>, request: &mut PlanRequest) -> Outcome {
+    if request.conflicts.is_empty() {
+        return Ok(());
+    }
+    conflicts::require_person(driver.ctx, driver.execution, &request.conflicts)?;
+    let plan = request.compute(driver.ctx, driver.session).await?;
+    driver.show(&plan)?;
+    let accepted = conflicts::present(driver.ctx, driver.execution, &plan.summary.warnings)?;
+    let question = request.duplicates_question(driver, &plan)?;
+    driver.confirm(request.stack(), false, question).await?;
+    request.options.accepted_conflicts = accepted;
+    (request.submission.plan_id).get_or_insert(plan.summary.plan_id);
+    Ok(())
+}
+
 /// Opens a session, submits `request`, and follows the change.
 pub async fn submit(ctx: &Context<'_>, mut request: PlanRequest, wait_mode: WaitMode) -> Outcome {
     let session = request.open(ctx, Purpose::for_wait_mode(wait_mode)).await?;
     let outcome = async {
+        conflicts::refuse(&request.conflicts)?;
         let reply = send(ctx, &*session, &request).await?;
         let change = CommittedChange::submitted(request.stack(), &reply);
         finish_change(ctx, &*session, change, wait_mode).await
@@ -129,6 +151,9 @@ async fn refresh_and_wait(
         }
                 };
         change.changed |= refreshed.has_drift;
+        if refreshed.has_vanished {
+            recreate_vanished(session.cluster(), stack).await?;
+        }
     }
     if !change.changed
         && let Some(converged) = converged_already(session.cluster(), stack, reply.revision).await?
@@ -153,6 +178,21 @@ async fn refresh_and_wait(
     }
     let wait_mode = wait_mode.remaining_after(started.elapsed());
     finish_with_goal(ctx, session, change, goal, wait_mode).await
+}
+
+/// Approves the recreation of the objects that the refresh has found missing. The whole template
+/// asks for those objects, but was submitted before their loss was known. Holds for any other reason,
+/// such as protection or a mass disappearance, stay.
+async fn recreate_vanished(client: &dyn Cluster, stack: &StackName) -> Outcome {
+    let mut held = client.list_held(stack).await.map_err(failure)?;
+    held.retain(|action| {
+        let reason = action.reason.as_ref();
+        reason.is_some_and(|reason| reason.code == codes::VANISHED_HELD)
+    });
+    for actions in held.chunks(MAX_APPROVALS) {
+        client.approve(stack, actions).await.map_err(failure)?;
+    }
+    Ok(())
 }
 
 async fn converged_already(

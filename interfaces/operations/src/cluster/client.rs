@@ -171,6 +171,18 @@ impl Cluster for Client {
         self.check(&RequestId::fresh(), stack).await
     }
 
+    async fn list_held(&self, stack: &StackName) -> Result<Vec<v1::HeldAction>, Error> {
+        self.list_held(stack).await
+    }
+
+    async fn approve(
+        &self,
+        stack: &StackName,
+        actions: &[v1::HeldAction],
+    ) -> Result<v1::ChangeReply, Error> {
+        self.approve(&RequestId::fresh(), stack, actions).await
+    }
+
     async fn check_id(&self, request: &v1::CheckIdRequest) -> Result<v1::CheckIdReply, Error> {
         self.check_id(request).await
     }

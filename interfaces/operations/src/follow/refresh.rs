@@ -30,6 +30,8 @@ const NOTICE_DELAY: Duration = Duration::from_secs(2);
 pub(crate) struct RefreshResult {
     /// Whether any resource differs from the template.
     pub(crate) has_drift: bool,
+    /// Whether any object is gone.
+    pub(crate) has_vanished: bool,
     /// Whether the drift check skipped or failed to read any resource. If so, drift may exist even
     /// if `has_drift` is `false`.
     pub(crate) is_incomplete: bool,
@@ -38,6 +40,7 @@ pub(crate) struct RefreshResult {
 impl RefreshResult {
     const SKIPPED: Self = Self {
         has_drift: false,
+        has_vanished: false,
         is_incomplete: true,
     };
 }
@@ -113,6 +116,7 @@ async fn check_stack(ctx: &Context<'_>, client: &dyn Cluster, stack: &StackName)
     });
     RefreshResult {
         has_drift: !checked.drifts.is_empty(),
+        has_vanished: checked.drifts.iter().any(|drift| drift.vanished),
         is_incomplete: !checked.failures.is_empty(),
     }
 }

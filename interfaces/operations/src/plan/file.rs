@@ -71,9 +71,7 @@ pub struct SavedPlan {
     /// What the plan assumes about Terraform's state, as JSON.
     #[prost(string, tag = "14")]
     pub backend_precondition: String,
-    /// The names of the configuration's providers, for warnings.
-    #[prost(string, repeated, tag = "20")]
-    pub providers: Vec<String>,
+    // Files of earlier releases have a field 20.
     #[prost(bool, tag = "21")]
     pub writes_files: bool,
     /// The names of a new stack, in case another stack takes the planned name.
@@ -305,6 +303,7 @@ impl SavedPlan {
         // Applying renders nothing, and a request for the JSON form would force a full plan.
         if let Some(settings) = &mut header.configuration {
             (settings.extra_documents, settings.allows_partial_json) = (Vec::new(), false);
+            settings.forget_caller_values();
         }
         header.downstream = None;
         // A plan in Terraform's JSON format contains secrets, and `anneal apply FILE` would print

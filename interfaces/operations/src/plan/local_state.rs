@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use anneal_client::conflict::{Conflict, ConflictCode};
 use anneal_client::{StackName, v1};
 use anneal_report::exit::Outcome;
 use anneal_tf_workdir::origin::ClusterRecord;
@@ -73,8 +74,9 @@ impl PlanRequest {
         Ok(())
     }
 
-    /// Fails if the request would create a stack that a restore has lost. Other signs of an earlier
-    /// apply cause a warning, because the cluster at that address may be a new one.
+    /// Fails if the request would create a stack that a restore has lost, and adds a conflict if the
+    /// stack exists in a namespace that the user no longer names. Other signs of an earlier apply
+    /// cause a warning, because the cluster at that address may be a new one, or the objects gone.
     pub(super) async fn check_last_apply(
         &mut self,
         ctx: &Context<'_>,
@@ -83,7 +85,8 @@ impl PlanRequest {
         if ctx.has_endpoints() {
             self.cluster_id = super::cluster_id(session).await?;
         }
-        let (stack, client) = (self.stack(), session.cluster());
+        let stack = &self.submission.stack;
+        let client = session.cluster();
         let namespaces = ClusterRecord::namespaces(ctx.environment, &stack.name, ctx.endpoints);
         let lost = self
             .cluster_record(ctx)
@@ -102,9 +105,20 @@ impl PlanRequest {
         }
         for namespace in namespaces {
             let last = StackName::within(namespace, &stack.name);
-            if let Some(risk) = duplicate_risk(client, stack, ctx.names_namespace, &last).await? {
+            let Some(risk) = duplicate_risk(client, stack, ctx.names_namespace, &last).await?
+            else {
+                continue;
+            };
+            if last.namespace == stack.namespace {
                 ctx.warn(&risk);
+                continue;
             }
+            let way_out = format!(
+                "to use that stack, pass --namespace {}; to create another, pass --namespace {}",
+                last.namespace, stack.namespace
+            );
+            let conflict = Conflict::new(ConflictCode::OtherNamespace, risk, way_out);
+            self.conflicts.push(conflict);
         }
         Ok(())
     }

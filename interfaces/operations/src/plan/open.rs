@@ -10,8 +10,9 @@ use super::protection::ProtectedResources;
 use super::request::PlanRequest;
 use crate::context::Context;
 use crate::options::{ChangeOptions, CredentialOptions, TemplateInputs, TerraformOptions};
-use crate::select::configuration;
+use crate::select::stack_name::default_stack_name;
 use crate::select::target::Target;
+use crate::select::{configuration, template_link};
 use crate::session::{Purpose, Session};
 use crate::submission::read_inputs;
 
@@ -26,8 +27,23 @@ pub(crate) async fn open_deletion(
         credentials.reject_for_template()?;
     }
     target.locate(ctx, || read_inputs(ctx, inputs)).await?;
-    let (session, stack) = target.open(ctx, &[], purpose).await?;
+    let unnamed = match &target {
+        Target::Template { file, stack: None } => Some(file.clone()),
+        _ => None,
+    };
+    let (session, stack) = match &unnamed {
+        // `Target::open` would refuse a conflict, which a person may accept with the plan.
+        Some(file) => {
+            let stack = ctx.stack(&default_stack_name(ctx.environment, file)?);
+            (ctx.connector.open(purpose).await?, stack)
+        }
+        None => target.open(ctx, &[], purpose).await?,
+    };
     let prepared = async {
+        let conflict = match &unnamed {
+            Some(file) => template_link::check(ctx, session.cluster(), &stack, file).await?,
+            None => None,
+        };
         configuration::check_deletion_by_name(ctx, session.cluster(), &stack).await?;
         let credentials = credentials
             .for_deletion(ctx, session.cluster(), &stack)
@@ -53,12 +69,10 @@ pub(crate) async fn open_deletion(
         if !ctx.has_endpoints() {
             ctx.local_state.refuse_copy()?;
         }
-        let (protected, named_after) = if let Target::Template { file, stack } = target {
-            let protected = ProtectedResources::read(ctx, &file)?;
-            (protected, stack.is_none().then_some(file))
+        let protected = if let Target::Template { file, .. } = &target {
+            ProtectedResources::read(ctx, file)?
         } else {
-            let found = ProtectedResources::find(ctx, session.cluster(), &stack);
-            (found.await?, None)
+            ProtectedResources::find(ctx, session.cluster(), &stack).await?
         };
         check_backend_before_deletion(ctx, session.cluster(), &stack).await?;
         let template = protected.template_with_deletes();
@@ -67,7 +81,8 @@ pub(crate) async fn open_deletion(
             PlanRequest::new(Submission::delete(stack), SubmitOptions::default())
         });
         request.protected = (!protected.is_empty()).then_some(protected);
-        request.named_after = named_after;
+        request.named_after = unnamed;
+        request.conflicts.extend(conflict);
         request.options.credentials = credentials;
         Ok(request)
     };

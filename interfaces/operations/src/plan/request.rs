@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use anneal_client::conflict::Conflict;
 use anneal_client::{Error, PlanOptions, StackName, Submission, SubmitOptions, v1};
 use anneal_report::exit::Outcome;
 use anneal_report::problems::{self, Sources};
@@ -33,6 +34,8 @@ pub struct PlanRequest {
     pub(crate) protected: Option<ProtectedResources>,
     /// Empty with local state, and until the session is open.
     pub(crate) cluster_id: String,
+    /// What [`Self::open`] has found to contradict the request.
+    pub(crate) conflicts: Vec<Conflict>,
 }
 
 impl PlanRequest {
@@ -44,6 +47,7 @@ impl PlanRequest {
             link: None,
             protected: None,
             cluster_id: String::new(),
+            conflicts: Vec::new(),
         }
     }
 
@@ -128,7 +132,9 @@ impl PlanRequest {
         self.warn_about_local_state(ctx, &*session).await;
         self.check_last_apply(ctx, &*session).await?;
         if let Some((file, choice)) = &self.link {
-            match template_link::to_submit(ctx, &*session, self.stack(), file, choice).await {
+            let stack = &self.submission.stack;
+            let conflicts = &mut self.conflicts;
+            match template_link::to_submit(ctx, &*session, stack, file, choice, conflicts).await {
                 Ok(link) => self.options.template_link = link,
                 Err(failure) => {
                     session.close().await;
@@ -194,7 +200,9 @@ impl PlanRequest {
     ) -> Result<ComputedPlan, Error> {
         let status = PlanStatus::start(ctx);
         let planned = client.plan(&self.submission, &self.options, status.sender());
-        let (summary, resources) = planned.await?;
+        let (mut summary, resources) = planned.await?;
+        let conflicts = self.conflicts.iter().cloned().map(v1::Problem::from);
+        summary.warnings.extend(conflicts);
         Ok(ComputedPlan {
             stack: self.stack().clone(),
             name_origin: self.named_after.as_deref().map(stack_name::name_origin),

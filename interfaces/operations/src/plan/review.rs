@@ -10,6 +10,7 @@ use prost::Message as _;
 use super::directory::change::Change;
 use super::directory::{note_creation, running};
 use crate::client_error::failure;
+use crate::conflicts;
 use crate::context::{Context, Format};
 use crate::diagnostics::rejection;
 use crate::session::{Purpose, Session};
@@ -86,6 +87,7 @@ pub(crate) async fn change_request(
 ) -> Outcome<v1::CreateReviewRequest> {
     change.select_stack(ctx, session, true).await?;
     change.refuse_duplicates()?;
+    conflicts::refuse(&change.conflicts)?;
     if change.precondition.imports_nothing() {
         let plan = running::plan(ctx, session, &change.request).await?;
         change

@@ -1,11 +1,13 @@
 //! Plans one root, and refuses the plans that `--all` must not apply.
 
+use anneal_client::conflict::Conflict;
 use anneal_client::{ConfigurationPlan, Error};
 use anneal_report::exit::{Failure, Outcome};
 use anneal_report::repository::RootPlan;
 use bytes::Bytes;
 
 use super::{Root, coverage, discovery};
+use crate::conflicts;
 use crate::context::Context;
 use crate::diagnostics;
 use crate::plan::directory::change::Change;
@@ -53,12 +55,14 @@ pub(super) async fn plan(
         .select_stack(ctx, session, mode == Mode::Apply)
         .await?;
     change.refuse_duplicates().map_err(with_directory_hint)?;
+    refuse_conflicts(&change.conflicts)?;
     let must_be_applicable = sealed_sources.is_empty();
     let mut request = change.request.clone();
     request.header.seals_outputs = true;
     request.header.sealed_sources = sealed_sources;
     let plan = running::try_plan(ctx, session, &request).await?;
     let plan = plan.map_err(explain)?;
+    refuse_conflicts(&Conflict::among(&plan.summary.warnings))?;
     if must_be_applicable {
         diagnostics::require_applicable(ctx, &plan)?;
     }
@@ -69,6 +73,18 @@ pub(super) async fn plan(
         .check_empty_import(ctx, session.cluster(), &plan)
         .await?;
     Ok(plan)
+}
+
+/// One answer covers all roots, and so accepts no conflict.
+fn refuse_conflicts(found: &[Conflict]) -> Outcome {
+    conflicts::refuse(found).map_err(|mut failure| {
+        if let Failure::General { hint, .. } = &mut failure {
+            hint.push_str(
+                "\n  a flag that --all refuses needs a separate `anneal apply` in the root's directory",
+            );
+        }
+        failure
+    })
 }
 
 /// The hints of a separate command name flags that `--all` refuses.

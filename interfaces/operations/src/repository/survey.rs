@@ -11,6 +11,7 @@ use super::runner::{self, Recorded, Runner};
 use super::{Options, Root, discovery};
 use crate::client_error::failure;
 use crate::cluster::Cluster;
+use crate::roots_file;
 use crate::select::configuration;
 
 /// Maximum number of stacks in one `CompareInputs` request.
@@ -72,7 +73,9 @@ async fn inspect(runner: &Runner<'_>, root: &Root, reason_to_plan: Option<&str>)
             return Err(Failure::new(problem));
         }
         let Some(stack) = &root.stack else {
-            let identity = configuration::identify(ctx, Path::new("."), &root.terraform.variables)?;
+            let variables = &root.terraform.variables;
+            let mut identity = configuration::identify(ctx, Path::new("."), variables)?;
+            roots_file::name_new_stack(ctx, &mut identity)?;
             let choice = (root.change.stack.clone()).map_or(Choice::ByIdentity, Choice::Named);
             let found =
                 configuration::select_stack(runner.cluster(), ctx.namespace, &identity, &choice);

@@ -20,6 +20,7 @@ use super::paths::{
 use super::stack_name::default_stack_name;
 use crate::client_error::failure;
 use crate::cluster::Cluster;
+use crate::conflicts;
 use crate::context::Context;
 use crate::local_state::Inputs;
 use crate::options::ChangeOptions;
@@ -134,7 +135,8 @@ impl Target {
 /// Returns the name of the stack that is named after `file`, unless another template has that stack.
 async fn template_stack(ctx: &Context<'_>, client: &dyn Cluster, file: &Path) -> Outcome<String> {
     let name = default_stack_name(ctx.environment, file)?;
-    super::template_link::check(ctx, client, &ctx.stack(&name), file).await?;
+    let conflict = super::template_link::check(ctx, client, &ctx.stack(&name), file).await?;
+    conflicts::refuse(conflict.as_slice())?;
     Ok(name)
 }
 

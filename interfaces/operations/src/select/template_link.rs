@@ -2,50 +2,87 @@
 
 use std::path::{Path, PathBuf};
 
+use anneal_client::conflict::{Conflict, ConflictCode};
 use anneal_client::{StackName, v1};
 use anneal_report::exit::{Failure, Outcome};
+use anneal_tf_workdir::checkout::are_unrelated;
 use anneal_tf_workdir::identity::{Choice, TemplateIdentity, TemplateMatch};
 
-use super::configuration::refused;
 use super::stack_name::default_stack_name;
 use crate::client_error::failure;
 use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::session::Session;
 
-/// Fails if `stack` belongs to another template than `file`, and warns if that is possible.
-pub(super) async fn check(
+/// Fails if `stack` belongs to another template in the checkout of `file`, and returns the conflict if
+/// it belongs to another repository. Warns if either is possible.
+pub(crate) async fn check(
     ctx: &Context<'_>,
     client: &dyn Cluster,
     stack: &StackName,
     file: &Path,
-) -> Outcome {
+) -> Outcome<Option<Conflict>> {
     match linked(client, stack).await? {
-        Some(linked) => check_link(ctx, &identify(ctx, file)?, stack, &linked),
-        None => Ok(()),
+        Some(linked) => check_link(ctx, &identify(ctx, file)?, &stack.name, &linked),
+        None => Ok(None),
     }
 }
 
 fn check_link(
     ctx: &Context<'_>,
     identity: &TemplateIdentity,
-    stack: &StackName,
+    name: &str,
     linked: &str,
-) -> Outcome {
-    if let Some(warning) = identity.check(&stack.name, linked).map_err(refused)? {
-        ctx.warn(&warning);
+) -> Outcome<Option<Conflict>> {
+    let location = &identity.location;
+    let separate = "to use a separate stack, pass --stack with another name to `anneal apply` or \
+                    `anneal destroy`";
+    let moved = format!(
+        "if the template has moved here, run: anneal apply FILE --stack {name} --move-identity"
+    );
+    let is_unrelated = || {
+        let directory = identity.linked_directory(linked);
+        directory.is_some_and(|it| are_unrelated(ctx.environment, &identity.directory, &it))
+    };
+    match identity.compare(linked) {
+        TemplateMatch::Same => Ok(None),
+        TemplateMatch::Different => Err(Failure::with_hint(
+            format!(
+                "stack {name} belongs to the template {linked}, but this template is {location}; \
+                 nothing was changed"
+            ),
+            format!(
+                "{separate}\n  to use stack {name} anyway, pass --stack {name} to those commands, \
+                 or its name to others\n  {moved}"
+            ),
+        )),
+        TemplateMatch::Unknown if !is_unrelated() => {
+            ctx.warn(&format!(
+                "stack {name} was applied from {linked}, but this template is {location}\n  \
+                 {separate}\n  {moved}"
+            ));
+            Ok(None)
+        }
+        TemplateMatch::Unknown | TemplateMatch::OtherRemote => Ok(Some(Conflict::new(
+            ConflictCode::OtherRepository,
+            format!(
+                "stack {name} belongs to {linked}, but this template is {location}, in another \
+                 repository"
+            ),
+            format!("{separate}\n  {moved}"),
+        ))),
     }
-    Ok(())
 }
 
 /// Returns the link from `stack` to `file`, or `None` if the stack keeps its link. Unless `choice`
-/// names the stack, fails or warns as [`check`] does.
+/// names the stack, does what [`check`] does, and adds any conflict to `conflicts`.
 pub(crate) async fn to_submit(
     ctx: &Context<'_>,
     session: &dyn Session,
     stack: &StackName,
     file: &Path,
     choice: &Choice,
+    conflicts: &mut Vec<Conflict>,
 ) -> Outcome<Option<v1::TemplateLink>> {
     let (mut identity, is_move) = (identify(ctx, file)?, matches!(choice, Choice::Move(_)));
     if session.belongs_to_directory() {
@@ -54,7 +91,7 @@ pub(crate) async fn to_submit(
     if !is_move && let Some(linked) = linked(session.cluster(), stack).await? {
         let is_named = choice.name().is_some();
         if !is_named {
-            check_link(ctx, &identity, stack, &linked)?;
+            conflicts.extend(check_link(ctx, &identity, &stack.name, &linked)?);
         }
         // A link to a path follows the template that selects the stack.
         let selects = !is_named || identity.compare(&linked) == TemplateMatch::Same;
@@ -87,7 +124,7 @@ pub(crate) async fn find_files(
         let is_linked = match &link {
             Some(link) => match identify(ctx, &file)?.compare(link) {
                 TemplateMatch::Same => Path::new(link).file_name() == file.file_name(),
-                TemplateMatch::Unknown => false,
+                TemplateMatch::Unknown | TemplateMatch::OtherRemote => false,
                 TemplateMatch::Different => continue,
             },
             None => false,

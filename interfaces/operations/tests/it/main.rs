@@ -2,6 +2,7 @@
 
 mod approval;
 mod concurrency;
+mod conflicts;
 mod discovery;
 mod fakes;
 mod holds;

@@ -20,7 +20,7 @@ Anneal's own flags:
   -import-state[=FILE]               Start from Terraform's state
   -accept-changes                    Let that first apply change objects
   -start-empty                       Start without Terraform's state
-  -publish-state[=false]             Write the state to the backend after each apply
+  -publish-state[=false]             Keep the backend current (default for a new stack)
   -publish-state=resume              Publish again after someone else wrote to the backend
   -request-review                    Store the plan for `anneal review`
   -review-key KEY                    Replace your open review that has this key

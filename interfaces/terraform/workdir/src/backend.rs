@@ -97,6 +97,12 @@ impl StateLocation {
         }
     }
 
+    /// Returns the state file of the `local` backend, if that file exists outside the root module.
+    pub(crate) fn shared_file(&self) -> Option<PathBuf> {
+        let file = self.file()?.canonicalize().ok()?;
+        (!file.starts_with(&self.directory)).then_some(file)
+    }
+
     /// Returns whether Anneal can read backends of this type.
     pub fn is_supported(&self) -> bool {
         !matches!(self.place, Place::Unsupported(_))
@@ -131,13 +137,9 @@ impl StateLocation {
     ///
     /// Returns the reason if the state cannot be read, or is locked.
     pub async fn read_unless_empty(&self) -> Result<Option<Vec<u8>>, String> {
-        let has_outputs = |state: &State| {
-            let file: serde_json::Value = serde_json::from_slice(&state.bytes).unwrap_or_default();
-            (file["outputs"].as_object()).is_some_and(|outputs| !outputs.is_empty())
-        };
         let state = unless_locked(self.read_with_lock(&print_wait_note).await?)?;
         Ok(state
-            .filter(|state| state.has_objects || has_outputs(state))
+            .filter(|state| !state.is_empty())
             .map(|state| state.bytes))
     }
 

@@ -20,7 +20,7 @@ use anneal_tf_syntax::printable;
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, mkdirat, openat, renameat, statat, unlinkat};
 use rustix::io::Errno;
 
-pub use self::history::{Ancestry, ancestry};
+pub use self::history::{Ancestry, SharedCommits, ancestry, are_unrelated, shared_commits};
 use crate::environment::Environment;
 use crate::identity::repository_root;
 use crate::path::normalized;
@@ -35,6 +35,9 @@ pub fn head(environment: &Environment, path: &Path) -> (String, String) {
 
 /// The directories that no returned file may enter. Some file systems ignore the case.
 const PROTECTED_NAMES: [&str; 2] = [".anneal", ".git"];
+
+/// The permission bits of a file's owner.
+const OWNER: u32 = 0o700;
 
 const OUTSIDE: &str = "it lies outside the repository";
 const TOO_LARGE: &str = "it holds a token that the cluster has issued, or it is too large to return, \
@@ -118,7 +121,7 @@ impl Checkout {
     /// Returns a message if the copy cannot be removed.
     pub fn remove(&self, file: &GeneratedFile) -> Result<(), String> {
         let remove = || {
-            let (directory, name) = self.enter_parent(&file.path, false)?;
+            let (directory, name) = self.enter_parent(&file.path, None)?;
             if let Some(existing) = open_existing(&directory, &name)?
                 && *blake3::Hasher::new()
                     .update_reader(existing)?
@@ -138,8 +141,13 @@ impl Checkout {
         }
     }
 
-    /// Opens the directory of the file at `path`, and also returns the file's name.
-    fn enter_parent(&self, path: &str, creates: bool) -> Result<(OwnedFd, OsString), Problem> {
+    /// Opens the directory of the file at `path`, and also returns the file's name. Creates the
+    /// missing directories if `new_mode` is given.
+    fn enter_parent(
+        &self,
+        path: &str,
+        new_mode: Option<u32>,
+    ) -> Result<(OwnedFd, OsString), Problem> {
         let top = repository_root(&self.root).unwrap_or(&self.root);
         let path = normalized(&self.root.join(path));
         let inner = path.strip_prefix(top).ok();
@@ -153,7 +161,7 @@ impl Checkout {
         if parents.iter().chain([name]).any(is_protected) {
             return Err(Problem::Skipped("it lies in .git or .anneal"));
         }
-        let enter = |parent, name| enter(parent, name, creates);
+        let enter = |parent, name| enter(parent, name, new_mode);
         let directory = parents.iter().try_fold(File::open(top)?.into(), enter)?;
         Ok((directory, name.to_owned()))
     }
@@ -162,14 +170,20 @@ impl Checkout {
         if *blake3::hash(&file.data).as_bytes() != *file.digest {
             return Err(io::Error::other("the content does not match its digest").into());
         }
-        let (directory, name) = self.enter_parent(&file.path, true)?;
+        let directory_mode = match file.directory_mode {
+            0 => 0o777,
+            mode => (mode & 0o777) | OWNER,
+        };
+        let (directory, name) = self.enter_parent(&file.path, Some(directory_mode))?;
         let name = &*name;
-        let mode = Permissions::from_mode(file.mode & 0o777);
+        let mut mode = file.mode & 0o777;
         if let Some(mut existing) = open_existing(&directory, name)? {
+            // Whoever cannot open the user's copy must not gain access now.
+            mode &= existing.metadata()?.mode() | OWNER;
             let mut content = Vec::new();
             existing.read_to_end(&mut content)?;
             if content == file.data {
-                return Ok(existing.set_permissions(mode)?);
+                return Ok(existing.set_permissions(Permissions::from_mode(mode))?);
             }
             let is_returned = (self.returned.get(&file.path)).is_some_and(|it| it.data == content);
             let changed = Duration::new(
@@ -188,11 +202,13 @@ impl Checkout {
     }
 }
 
-/// Opens the directory `name`. A missing directory is created if `creates` is set.
-fn enter(parent: OwnedFd, name: &OsStr, creates: bool) -> Result<OwnedFd, Problem> {
+/// Opens the directory `name`. A missing directory is created if `new_mode` is given.
+fn enter(parent: OwnedFd, name: &OsStr, new_mode: Option<u32>) -> Result<OwnedFd, Problem> {
     match kind(&parent, name)? {
-        None if !creates => return Err(Problem::Skipped("its directory is missing")),
-        None => mkdirat(&parent, name, Mode::from_raw_mode(0o777))?,
+        None => {
+            let mode = new_mode.ok_or(Problem::Skipped("its directory is missing"))?;
+            mkdirat(&parent, name, Mode::from_raw_mode(mode))?;
+        }
         Some(FileType::Directory) => {}
         Some(_) => {
             return Err(Problem::Skipped(
@@ -225,8 +241,8 @@ fn kind(directory: &OwnedFd, name: &OsStr) -> io::Result<Option<FileType>> {
     }
 }
 
-/// Replaces a file atomically. The content is private until the file has its `mode`.
-fn replace(directory: &OwnedFd, name: &OsStr, data: &[u8], mode: Permissions) -> io::Result<()> {
+/// Replaces a file atomically. The kernel applies the caller's umask to `mode`.
+fn replace(directory: &OwnedFd, name: &OsStr, data: &[u8], mode: u32) -> io::Result<()> {
     // Two commands of this process may write into the same directory at once.
     static WRITES: AtomicU64 = AtomicU64::new(0);
     let number = WRITES.fetch_add(1, Ordering::Relaxed);
@@ -236,11 +252,9 @@ fn replace(directory: &OwnedFd, name: &OsStr, data: &[u8], mode: Permissions) ->
         directory,
         &temporary,
         flags,
-        Mode::from_raw_mode(0o600),
+        Mode::from_raw_mode(mode),
     )?);
-    let written = file
-        .write_all(data)
-        .and_then(|()| file.set_permissions(mode));
+    let written = file.write_all(data);
     let renamed = written.and_then(|()| Ok(renameat(directory, &temporary, directory, name)?));
     if renamed.is_err() {
         // The first error is the one to report.
@@ -276,7 +290,7 @@ mod tests {
             mode: 0o4600,
             digest: blake3::hash(data.as_bytes()).as_bytes().to_vec().into(),
             data: data.to_owned().into(),
-            resource: String::new(),
+            ..GeneratedFile::default()
         };
         let reply = GeneratedFilesReply {
             files: vec![file],
@@ -294,6 +308,38 @@ mod tests {
         let path = top.path().join("repo/out/key");
         assert_eq!(fs::read_to_string(&path).unwrap(), "second");
         assert_eq!(fs::metadata(path).unwrap().mode() & 0o7777, 0o600);
+    }
+
+    #[test]
+    fn no_mode_widens() {
+        let (_top, mut checkout) = checkout(SystemTime::now());
+        let (directory, path) = (checkout.root.join("out"), checkout.root.join("out/key"));
+        let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o777;
+        // A new directory shows which bits the umask leaves.
+        let permitted = mode(&checkout.root);
+        let mut send = |data: &'static str| {
+            let file = GeneratedFile {
+                path: "out/key".to_owned(),
+                mode: 0o777,
+                directory_mode: 0o700,
+                digest: blake3::hash(data.as_bytes()).as_bytes().to_vec().into(),
+                data: data.into(),
+                ..GeneratedFile::default()
+            };
+            let reply = GeneratedFilesReply {
+                files: vec![file],
+                ..GeneratedFilesReply::default()
+            };
+            checkout.write(reply, Path::new("app"), |_| None).unwrap();
+            assert_eq!(fs::read_to_string(&path).unwrap(), data);
+        };
+        send("first");
+        assert_eq!((mode(&directory), mode(&path)), (0o700, permitted));
+        fs::set_permissions(&path, Permissions::from_mode(0o700)).unwrap();
+        for data in ["first", "second"] {
+            send(data);
+            assert_eq!(mode(&path), 0o700, "{data}");
+        }
     }
 
     #[test]

@@ -35,7 +35,9 @@ pub use self::initialized::{BackendKeys, FormerStack, Initialized};
 pub use self::last_init::LastInit;
 use self::repository::Remote;
 pub(crate) use self::select::workspace_of;
-pub use self::select::{Choice, Refusal, Related, Selection, conflicting_workspace, is_link_tag};
+pub use self::select::{
+    Choice, Refusal, Related, Selection, conflicting_workspace, is_link_tag, is_named_stack,
+};
 pub(crate) use self::stack::RECORDS;
 pub(crate) use self::stack::Request;
 pub use self::stack::StackIdentity;

@@ -6,8 +6,10 @@
 //! process can prepare many plans at once.
 
 pub mod backend;
+pub mod caller_inputs;
 pub mod checkout;
 mod console;
+mod encryption;
 pub mod environment;
 pub mod identity;
 mod inputs;

@@ -5,7 +5,10 @@ use std::ffi::OsStr;
 use anneal_proto::v1::{Publishing, publishing::Mode};
 
 use crate::backend::StateLocation;
+use crate::encryption;
 use crate::environment::Environment;
+
+const OPT_OUT: &str = "to apply without publishing, pass --publish-state=false";
 
 /// Parses the value of `--publish-state`.
 ///
@@ -32,8 +35,10 @@ pub fn request(
     mode: Mode,
 ) -> Result<Publishing, String> {
     let encode = || {
-        if environment.setting("TF_ENCRYPTION").is_some() {
-            return Err("TF_ENCRYPTION is set, and Anneal would write plain text".to_owned());
+        if encryption::encrypts_state(environment) {
+            return Err(
+                "TF_ENCRYPTION asks for encryption, and Anneal would write plain text".to_owned(),
+            );
         }
         let environment = anneal_tf_backend::Environment::of_command(environment.variables());
         let backend = location
@@ -43,13 +48,42 @@ pub fn request(
         serde_json::to_string(&backend).map_err(|error| error.to_string())
     };
     let backend = (mode != Mode::Off).then(encode).transpose();
-    let backend = backend.map_err(|reason| {
-        format!("cannot publish the state: {reason}\n  to apply without publishing, pass --publish-state=false")
-    })?;
+    let backend = backend.map_err(|reason| refusal(&reason))?;
     Ok(Publishing {
         mode: mode.into(),
         backend_json: backend.unwrap_or_default(),
     })
+}
+
+/// Returns the request of a new stack for which the user has not chosen a mode. A stack that
+/// `is_required` to publish fails if it cannot. Any other stack only offers to publish, and the
+/// member declines unless it can read the backend and finds nothing to lose there.
+///
+/// # Errors
+///
+/// Returns a message if the stack is required to publish, and Anneal cannot write the backend.
+pub fn default_request(
+    environment: &Environment,
+    location: &StateLocation,
+    is_required: bool,
+) -> Result<Option<Publishing>, String> {
+    if !is_required {
+        return Ok(request(environment, location, Mode::Unspecified).ok());
+    }
+    if location.file().is_none() {
+        return request(environment, location, Mode::On).map(Some);
+    }
+    // A state file inside the root module belongs to one checkout, as local state does.
+    location.shared_file().map_or(Ok(None), |file| {
+        Err(refusal(&format!(
+            "Anneal writes no local backend, so the readers of {} would get outdated values",
+            file.display()
+        )))
+    })
+}
+
+fn refusal(reason: &str) -> String {
+    format!("cannot publish the state: {reason}\n  {OPT_OUT}")
 }
 
 /// Checks that nothing is known to read `backend`, to which the stack does not publish.

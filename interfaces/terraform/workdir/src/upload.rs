@@ -153,6 +153,7 @@ impl<'a> Layout<'a> {
             git_ignored,
             temporary,
             omitted,
+            private_directories,
             ..
         } = selection;
         let is_sent = |name: &&PathBuf| {
@@ -185,6 +186,7 @@ impl<'a> Layout<'a> {
             .filter(|(name, _)| !files.contains_key(name));
         let entries = entries.map(|(name, kind)| v1::InventoryEntry {
             kind: kind.into(),
+            mode: private_directories.get(&name).copied().unwrap_or(0),
             path: uploaded(&name).display().to_string(),
         });
         configuration.root = below(parents, root).display().to_string();

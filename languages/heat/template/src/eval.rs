@@ -14,7 +14,7 @@ mod python;
 
 pub(crate) use coerce::{Coercer, PathStep, SchemaViolation};
 pub(crate) use constraint::describe_violation;
-pub(crate) use evaluate::evaluate_value;
+pub(crate) use evaluate::{PLACEHOLDER, evaluate_value};
 pub use evaluate::{evaluate, evaluate_output, evaluate_partial};
 pub(crate) use parameter::{KINDS, ParameterKind, coerce_parameter};
 pub(crate) use python::{parse_number, python_eq};

@@ -1,6 +1,6 @@
 //! The inputs of a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -47,6 +47,9 @@ pub struct Options {
     pub only_imports: bool,
     /// Instances to replace even if they have no changes.
     pub replace: Vec<InstanceAddress>,
+    /// The addresses in the prior state whose objects are tainted only because their create was
+    /// lost. An `import` block keeps such an object.
+    pub lost_creates: BTreeSet<InstanceAddress>,
     /// Plans the deletion of every object.
     pub destroy: bool,
     /// Trusts the prior state instead of reading the actual state of each object.

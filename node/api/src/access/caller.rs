@@ -10,7 +10,7 @@ use anneal_changes::submission::AUTHOR_LIMIT;
 use anneal_oidc::{Identity as OidcUser, Session, Verifier, is_oidc_token};
 use anneal_statemachine::{
     StateMachine,
-    access::{Grant, Role},
+    access::{Cutoff, Grant, Role},
     digest::Digest,
 };
 use anneal_store::{
@@ -365,15 +365,15 @@ impl Authenticator {
         if self.replica.read(revoked).is_some() {
             return Err(format!("the certificate of {name} was revoked"));
         }
+        let CertificateRoles { grants, is_member } = CertificateRoles::parse(certificate)?;
+        let acts_as_member = is_member || (grants.is_empty() && self.policy.trust_any_certificate);
         let begins_ms = unix_millis(certificate.valid_from());
-        if self
-            .replica
-            .read(|state| state.revoked_by_cutoff(begins_ms).is_some())
-        {
+        let is_cut_off = |kind| self.replica.read(|state| state.is_cut_off(kind, begins_ms));
+        if is_cut_off(Cutoff::All) || (!acts_as_member && is_cut_off(Cutoff::Clients)) {
+            let kind = if is_member { "member" } else { "client" };
             return Err(format!(
                 "the certificate of {name} was issued before the cluster was restored from a backup, \
-                 and may have been revoked since: issue a new one with `anneal tls client --renew` \
-                 or `anneal tls member --renew`"
+                 and may have been revoked since: issue a new one with `anneal tls {kind} --renew`"
             ));
         }
         let by = AuthMethod::Certificate {
@@ -381,8 +381,7 @@ impl Authenticator {
             fingerprint: certificate.fingerprint.clone(),
             tbs_digest: certificate.tbs_digest.clone(),
         };
-        let CertificateRoles { grants, is_member } = CertificateRoles::parse(certificate)?;
-        if is_member || (grants.is_empty() && self.policy.trust_any_certificate) {
+        if acts_as_member {
             return Ok(Caller::with_full_access(by));
         }
         if grants.is_empty() {
@@ -438,6 +437,15 @@ impl Caller {
             };
             grant.role >= role && covers
         })
+    }
+
+    /// Whether the caller's changes are restricted in a namespace that has no policy.
+    ///
+    /// The changes of a Keystone user are not, because they must manage the user's cloud objects.
+    /// They can use only that user's credentials, and run nothing on a member.
+    pub(crate) fn is_limited(&self) -> bool {
+        !self.has_role(Role::Operator, None)
+            && !matches!(self.auth_method, AuthMethod::ExternalUser(_))
     }
 
     /// Whether the caller has at least `role` in any namespace.

@@ -8,6 +8,7 @@
 //! from doing so: that role can already remove the approval policy.
 
 use anneal_changes::configuration::CLUSTER;
+use anneal_policy::Authorship;
 use anneal_proto::v1;
 use anneal_statemachine::access::Role;
 use anneal_store::replica::Replica;
@@ -43,6 +44,9 @@ pub(crate) struct Identity {
     /// Absent if the cluster acts on its own, or on behalf of a review's author.
     #[prost(message, optional, boxed, tag = "5")]
     pub(crate) credential: Option<Box<v1::StoredCredential>>,
+    /// See [`Caller::is_limited`].
+    #[prost(bool, tag = "6")]
+    pub(crate) is_limited: bool,
 }
 
 impl Identity {
@@ -67,6 +71,15 @@ impl Identity {
     /// Returns the roles of the caller's credential.
     pub(crate) fn grants(&self) -> &[v1::Grant] {
         self.credential.as_ref().map_or(&[], |it| &it.grants)
+    }
+
+    /// Returns the authorship of a stack that this caller returns to one of its earlier sources.
+    pub(crate) fn authorship(&self) -> Authorship {
+        if self.is_limited {
+            Authorship::Limited
+        } else {
+            Authorship::Inherited
+        }
     }
 
     /// Returns whom issued tokens name. Only the cluster's own key is that word.
@@ -111,6 +124,7 @@ impl Identity {
             token_created_ms,
             is_cluster_admin: caller.has_role(Role::Admin, None),
             credential: Some(Box::new(stored_credential::describe(caller))),
+            is_limited: caller.is_limited(),
         })
     }
 }

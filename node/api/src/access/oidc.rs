@@ -4,7 +4,11 @@ use std::path::Path;
 
 use anneal_changes::submission::namespace;
 pub use anneal_oidc::{Config, Error};
-use anneal_statemachine::access::{Grant, Role};
+use anneal_policy::Policy;
+use anneal_statemachine::{
+    StateMachine,
+    access::{Grant, Role},
+};
 use tonic::{Code, Status};
 
 use super::credentials::unauthenticated;
@@ -19,20 +23,10 @@ pub fn read_config(path: &Path) -> Result<Config, Error> {
     Config::read(path, |role| parse_grant(role).map(drop))
 }
 
-/// Returns the roles of `config` that can change stacks in a namespace without a policy. A cluster
-/// administrator is unrestricted by design.
-pub fn unrestricted_roles(
-    config: &Config,
-    state: &anneal_statemachine::StateMachine,
-) -> Vec<String> {
-    use anneal_policy::Policy;
-    let is_unrestricted = |role: &&str| match role.split_once('/') {
-        Some(("operator" | "admin", namespace)) => Policy::stored(state, namespace).is_none(),
-        None if *role == "operator" => Policy::own(state, Policy::DEFAULT).is_none(),
-        _ => false,
-    };
-    let roles: std::collections::BTreeSet<_> = config.roles().filter(is_unrestricted).collect();
-    roles.into_iter().map(str::to_owned).collect()
+/// Returns whether `config` grants the cluster-wide operator role, although no default policy binds
+/// that role. A cluster administrator is unrestricted by design.
+pub fn grants_unrestricted_operator(config: &Config, state: &StateMachine) -> bool {
+    config.roles().any(|role| role == "operator") && Policy::own(state, Policy::DEFAULT).is_none()
 }
 
 /// Parses `ROLE` or `ROLE/NAMESPACE`.

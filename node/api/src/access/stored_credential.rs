@@ -1,10 +1,10 @@
 //! Describes a caller's credential for storage, and tells later whether its access has been
-//! withdrawn. Expiry alone withdraws nothing, because the credentials of CI jobs last only minutes.
+//! withdrawn. Expiry is no withdrawal, because the credentials of CI jobs last only minutes.
 
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
-    access::{EXPIRED_TOKEN_RETENTION_MS, Grant, Role},
+    access::{CERTIFICATE_BACKDATING_MS, Cutoff, EXPIRED_TOKEN_RETENTION_MS, Grant, Role},
     digest::Digest,
 };
 use anneal_telemetry::clock::now_ms;
@@ -73,8 +73,11 @@ pub(crate) fn is_revoked(
 ) -> bool {
     if let Ok(digest) = credential.certificate[..].try_into() {
         // The certificate was valid when it was seen, so only a later cutoff can cover it.
+        // A cutoff is backdated like a certificate.
+        let begins_ms = credential.seen_ms.saturating_sub(CERTIFICATE_BACKDATING_MS);
         return state.revoked(&Digest(digest)).is_some()
-            || state.revoked_by_cutoff(credential.seen_ms).is_some();
+            || state.is_cut_off(Cutoff::All, begins_ms)
+            || state.is_cut_off(Cutoff::Clients, begins_ms);
     }
     let may_be_purged = credential.expires_ms != 0
         && now_ms.saturating_sub(credential.expires_ms) > EXPIRED_TOKEN_RETENTION_MS;

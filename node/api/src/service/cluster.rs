@@ -37,8 +37,7 @@ use crate::{
 /// Maximum number of unapplied log entries that a healthy member may have. Allows for short bursts
 /// of load.
 const MAX_HEALTHY_LAG: u64 = 1000;
-/// Header set by a client that needs only the cluster's id. A new field in `MembersRequest` would
-/// break the struct literals of released Rust programs.
+/// Header set by a client that needs only the cluster's id, and no answer from other members.
 const ID_ONLY: &str = "anneal-id-only";
 
 #[tonic::async_trait]

@@ -64,6 +64,7 @@ pub(super) fn chunks(
             redactor: api.redactor(stack, disclosure),
             revision: Revision::default(),
             earlier: None,
+            is_masked: false,
             requested_revision: Some(Revision(at)).filter(|at| at.0 > 0),
             buffer: String::new(),
             sender,
@@ -96,6 +97,7 @@ pub fn export_with_secrets(
         redactor: None,
         revision: Revision::default(),
         earlier: None,
+        is_masked: false,
         requested_revision: None,
         buffer: String::new(),
         sender,
@@ -125,6 +127,8 @@ struct ExportWriter {
     /// The differences from the current stack, if a past revision is being exported.
     earlier: Option<PastDeclaration>,
     requested_revision: Option<Revision>,
+    /// Whether the output that was sent so far has a masked value.
+    is_masked: bool,
     /// Output that has not been sent yet.
     buffer: String,
     sender: mpsc::Sender<Result<v1::TextChunk, Status>>,
@@ -179,6 +183,8 @@ impl ExportWriter {
         // Without these options, the adopting stack would repair drift that this stack leaves alone.
         if row.options.drift == DriftPolicy::Report {
             header["drift"] = "report".into();
+        } else if row.options.recreates_missing {
+            header["drift"] = "heal".into();
         }
         if row.options.observe_interval_ms == 0 {
             header["observe_interval_ms"] = 0.into();
@@ -263,7 +269,12 @@ impl ExportWriter {
             comma = ",";
             Ok(())
         })?;
-        self.buffer.push_str("}}\n");
+        self.buffer.push('}');
+        self.note_masks();
+        if self.is_masked {
+            self.buffer.push_str(",\"is_masked\":true");
+        }
+        self.buffer.push_str("}\n");
         self.send()
     }
 
@@ -385,6 +396,17 @@ impl ExportWriter {
             let data = resource_data::read(&rows.newest(), &self.registry, type_name, instance);
             resource["resource_data"] = data.map_err(SubmitError::storage)?;
         }
+        // Heat's API asks for the defaults only to show the template, which needs no further reads.
+        if let Some(instance) = instance.filter(|_| !self.show_defaults)
+            && let Some(type_name) = resource["type"].as_str()
+        {
+            let rows = self.replica.rows();
+            let found =
+                resource_data::has_secrets(&rows.newest(), &self.registry, type_name, instance);
+            if found.map_err(SubmitError::storage)? {
+                resource["omits_secrets"] = true.into();
+            }
+        }
         Ok(resource)
     }
 
@@ -430,7 +452,12 @@ impl ExportWriter {
         }
     }
 
+    fn note_masks(&mut self) {
+        self.is_masked |= self.redactor.is_some() && self.buffer.contains(MASK);
+    }
+
     fn send(&mut self) -> Result<(), SubmitError> {
+        self.note_masks();
         let data = Bytes::from(std::mem::take(&mut self.buffer));
         let sent = self.sender.blocking_send(Ok(v1::TextChunk { data }));
         sent.map_err(|_| SubmitError::Internal("the client disconnected".to_owned()))

@@ -41,6 +41,8 @@ impl IssuedCredentials for Api {
         &self,
         request: Request<v1::SetCredentialRuleRequest>,
     ) -> Result<Response<v1::CredentialRules>, Status> {
+        let given = request.get_ref();
+        self.check_may_configure(&request, &given.namespace).await?;
         let message = on_leader!(self, request, IssuedCredentialsClient, set);
         let rule = message.rule.unwrap_or_default();
         let edit = RuleEdit {

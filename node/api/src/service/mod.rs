@@ -34,6 +34,7 @@ mod in_progress;
 mod issued_credentials;
 mod issuer;
 mod level;
+mod limited_callers;
 mod links;
 mod list;
 mod logs;

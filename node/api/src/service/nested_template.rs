@@ -22,9 +22,11 @@ impl Api {
         let names = (parent.namespace.clone(), parent.name.clone());
         let id = StackId(parent.id);
         let namespace = parent.namespace.clone();
+        let name = parent.name.clone();
+        let scope = anneal_policy::PolicyScope::stored(&namespace, &name);
         let found = self
             .submitter
-            .run_job_in_namespace(&namespace, move |compiler, replica| {
+            .run_job_in_namespace(scope, move |compiler, replica| {
                 let read_stack = || replica.stack(&names.0, &names.1).filter(|now| now.id == id);
                 let now = read_stack().ok_or_else(SubmitError::stack_changed)?;
                 if now.deleting {

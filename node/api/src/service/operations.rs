@@ -156,8 +156,13 @@ pub(super) fn snapshots(api: &Api, stack: StackId) -> v1::SnapshotsReply {
     }
 }
 
-pub(super) async fn restore_snapshot(api: &Api, message: &v1::SnapshotRequest) -> ChangeResult {
-    let target = snapshot_target(message)?;
+pub(super) async fn restore_snapshot(
+    api: &Api,
+    message: &v1::SnapshotRequest,
+    authorship: anneal_policy::Authorship,
+) -> ChangeResult {
+    let mut target = snapshot_target(message)?;
+    target.authorship = authorship;
     let id = request_id(&message.snapshot).map_err(|_| invalid_argument(NO_SNAPSHOT))?;
     api.check_unplanned(&target, Unplanned::Restore).await?;
     let outcome = api.submitter.restore(&target, id).await;
@@ -193,8 +198,7 @@ pub(super) async fn remove_stack(
     Ok(with_warnings(api.start_work(outcome)?, &kept))
 }
 
-/// Adds each warning to the response's metadata, as `CODE: MESSAGE`. `ChangeReply` cannot hold a
-/// list, because clients rely on it being `Copy`.
+/// Adds each warning to the response's metadata, as `CODE: MESSAGE`.
 fn with_warnings<T>(mut response: Response<T>, warnings: &[v1::Problem]) -> Response<T> {
     for warning in warnings {
         if let Ok(value) = format!("{}: {}", warning.code, warning.message).parse() {

@@ -6,7 +6,7 @@ use anneal_changes::configuration::{
     ReplicaStacks, RunRecord, StoredStacks as _, TokenChoice, check_may_pass_credentials,
 };
 use anneal_changes::submission::{ReceivedSubmission, SubmitError};
-use anneal_policy::Policy;
+use anneal_policy::{Policy, PolicyScope};
 use anneal_proto::v1;
 use anneal_statemachine::{StateMachine, id::StackId};
 use tonic::{Code, Status};
@@ -65,7 +65,7 @@ impl Api {
             .map(v1::PassedCredentials::given_names);
         if let Some(passed) = &passed {
             self.require_private_network()?;
-            self.check_may_pass(namespace, name, passed)
+            self.check_may_pass(PolicyScope::of(&received.header), passed)
                 .map_err(to_status)?;
         }
         self.refuse_deletion_without_credentials(namespace, name, &passed.unwrap_or_default())
@@ -73,13 +73,12 @@ impl Api {
 
     fn check_may_pass(
         &self,
-        namespace: &str,
-        name: &str,
+        scope: PolicyScope<'_>,
         passed: &v1::PassedNames,
     ) -> Result<(), SubmitError> {
         let is_template = self.replica.read(|state| {
             let stack = state
-                .stack_named(namespace, name)
+                .stack_named(scope.namespace, scope.stack)
                 .and_then(|id| state.stack(id));
             stack.is_some_and(|it| !it.row.is_configuration())
         });
@@ -88,7 +87,9 @@ impl Api {
         } else if passed.is_empty() {
             "the passed credentials have no names: set `PassedCredentials.names`"
         } else {
-            return check_may_pass_credentials(&self.replica.read(|it| Policy::of(it, namespace)));
+            return check_may_pass_credentials(
+                &self.replica.read(|it| Policy::of_scope(it, scope)),
+            );
         };
         Err(SubmitError::Argument(message.to_owned()))
     }

@@ -44,6 +44,7 @@ impl Api {
             stack,
             request: &message,
             grants: &grants,
+            has_limited_caller: caller.is_limited(),
             requested_by: &caller.name(),
             obstacle: roles.err().map(|status| status.message().to_owned()),
         };

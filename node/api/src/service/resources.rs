@@ -107,6 +107,9 @@ impl Resources for Api {
         &self,
         request: Request<v1::ResourceVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_run(&request, &given.namespace, &given.stack)
+            .await?;
         let message = on_leader!(self, request, ResourcesClient, retry);
         let target = parse_target(
             &message.request_id,
@@ -127,6 +130,9 @@ impl Resources for Api {
         &self,
         request: Request<v1::ResolveRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_run(&request, &given.namespace, &given.stack)
+            .await?;
         self.check_resolution(&request).await?;
         let message = on_leader!(self, request, ResourcesClient, resolve);
         let target = parse_target(
@@ -167,6 +173,9 @@ impl Resources for Api {
         &self,
         request: Request<v1::CheckIdRequest>,
     ) -> Result<Response<v1::CheckIdReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_run(&request, &given.namespace, &given.stack)
+            .await?;
         Box::pin(self.check_given_id(request))
             .await
             .map(Response::new)
@@ -177,6 +186,8 @@ impl Resources for Api {
         request: Request<v1::ImportRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let (caller, given) = (Permit::from_request(&request)?.caller, request.get_ref());
+        self.check_may_run(&request, &given.namespace, &given.stack)
+            .await?;
         self.require_roles_of_stack(&caller, (&given.namespace, &given.stack))
             .await?;
         let message = on_leader!(self, request, ResourcesClient, import);
@@ -211,6 +222,8 @@ impl Resources for Api {
         request: Request<v1::ImportRequest>,
     ) -> Result<Response<v1::CheckReply>, Status> {
         let (caller, given) = (Permit::from_request(&request)?.caller, request.get_ref());
+        self.check_may_run(&request, &given.namespace, &given.stack)
+            .await?;
         self.require_roles_of_stack(&caller, (&given.namespace, &given.stack))
             .await?;
         let message = authorize(request)?;
@@ -239,6 +252,9 @@ impl Resources for Api {
         &self,
         request: Request<v1::MarkHealthRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_run(&request, &given.namespace, &given.stack)
+            .await?;
         let message = on_leader!(self, request, ResourcesClient, mark_health);
         operations::mark_health(self, message).await
     }

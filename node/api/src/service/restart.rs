@@ -18,7 +18,7 @@ use super::{
     target::resource_not_found,
 };
 use crate::{
-    access::permit::authorize,
+    access::permit,
     status::{status, storage_error_status, unavailable},
 };
 
@@ -29,11 +29,21 @@ const RESTART_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Handles a `Restart` request. Responds once the process is running and healthy again.
 pub(super) async fn restart(
     api: &Api,
-    request: Request<v1::ResourceRef>,
+    mut request: Request<v1::ResourceRef>,
 ) -> Result<Response<v1::RestartReply>, Status> {
     let was_forwarded = is_forwarded(&api.replica, request.metadata())?;
-    let message = authorize(request)?;
-    let stack = api.find_stack(message.stack.as_ref()).await?;
+    permit::check(&mut request)?;
+    let reference = request.get_ref().stack.as_ref();
+    let stack = api.find_stack(reference).await?;
+    // The reference may select the stack by its id.
+    let names = api.replica.read(|state| {
+        let row = state.stack(stack)?.row;
+        Some((row.namespace.clone(), row.name.clone()))
+    });
+    if let Some((namespace, name)) = names {
+        api.check_may_run(&request, &namespace, &name).await?;
+    }
+    let message = request.into_inner();
     let compliance = api.submitter.check_not_frozen(stack).await;
     compliance.map_err(crate::status::to_status)?;
     let found = api

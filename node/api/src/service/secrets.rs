@@ -42,6 +42,8 @@ impl Secrets for Api {
         &self,
         request: Request<v1::SetSecretRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_configure(&request, &given.namespace).await?;
         let message = on_leader!(self, request, SecretsClient, set);
         let secrets = [(message.name, message.value)];
         self.set_secrets(&message.request_id, &message.namespace, secrets)
@@ -52,6 +54,8 @@ impl Secrets for Api {
         &self,
         request: Request<v1::SetSecretsRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_configure(&request, &given.namespace).await?;
         let message = on_leader!(self, request, SecretsClient, set_many);
         let secrets = message
             .secrets

@@ -225,6 +225,9 @@ impl Signals for Api {
         &self,
         request: Request<v1::ClearHookRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_run(&request, &given.namespace, &given.stack)
+            .await?;
         let message = on_leader!(self, request, SignalsClient, clear_hook);
         let (request, namespace) = (&message.request_id, &message.namespace);
         let target = parse_target(request, namespace, &message.stack, None)?;

@@ -134,7 +134,7 @@ impl OutputReader for Api {
         }
         let reads_secrets = has_role(header, Role::Operator, namespace);
         let mut planned = header.planned_sources.iter();
-        let outputs = match planned.find(|planned| found.is_planned_by(planned)) {
+        let mut outputs = match planned.find(|planned| found.is_planned_by(planned)) {
             Some(planned) if planned.is_destroyed => {
                 return Err(format!("stack {name} would be destroyed"));
             }
@@ -145,7 +145,12 @@ impl OutputReader for Api {
                 self.permitted_outputs(found.id, &declared, reads_secrets)
             }
         };
-        let source = SourceStack::new(found.namespace, found.name, found.id.0, outputs);
+        let source = v1::SourceName {
+            namespace: found.namespace,
+            name: found.name,
+        };
+        (self.keep_secrets(header, &source, &mut outputs)).map_err(|it| it.message().to_owned())?;
+        let source = SourceStack::new(source.namespace, source.name, found.id.0, outputs);
         Ok(Some(source))
     }
 

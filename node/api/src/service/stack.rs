@@ -15,7 +15,7 @@ use anneal_proto::{
 };
 use anneal_statemachine::{
     StateMachine,
-    command::{DriftPolicy, OnFailure, StackAction, StackOptions},
+    command::{DriftPolicy, OnFailure, StackAction},
     digest::Digest,
     id::StackId,
     row::{DeletedStackRow, StackActionResult, StackRow, StopReason},
@@ -65,7 +65,7 @@ pub(crate) fn snapshot_stack(
         reason_details,
         counts: Some(counts_to_proto(&state.displayed_counts(id))),
         outputs: Vec::new(),
-        options: Some(options_to_proto(&view.row.options)),
+        options: Some(options_to_proto(state, view.row)),
         settled_revision: view.row.settled_revision.0,
         description: String::new(),
         created_ms: view.row.created_wall_ms,
@@ -231,14 +231,16 @@ pub(crate) fn deleted_stack_stub(namespace: &str, name: &str, id: u64) -> v1::St
 }
 
 /// Converts stack options to their protocol message, with every field set.
-pub(crate) fn options_to_proto(options: &StackOptions) -> v1::StackOptions {
+fn options_to_proto(state: &StateMachine, stack: &StackRow) -> v1::StackOptions {
+    let options = &stack.options;
     let on_failure = match options.on_failure {
         OnFailure::Continue => v1::OnFailure::Continue,
         OnFailure::Halt => v1::OnFailure::Halt,
         OnFailure::Rollback => v1::OnFailure::Rollback,
     };
     let drift = match options.drift {
-        DriftPolicy::Heal => v1::DriftPolicy::Heal,
+        DriftPolicy::Heal if state.heals(stack) => v1::DriftPolicy::Heal,
+        DriftPolicy::Heal => v1::DriftPolicy::Repair,
         DriftPolicy::Report => v1::DriftPolicy::Report,
     };
     v1::StackOptions {

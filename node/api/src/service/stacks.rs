@@ -27,6 +27,7 @@ use super::{
 use crate::{
     access::{
         disclosure::{Disclosure, authorize_read},
+        identity::Identity,
         permit::{Permit, authorize},
     },
     status::to_status,
@@ -149,7 +150,10 @@ impl Stacks for Api {
         &self,
         mut request: Request<v1::DeleteRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let caller = crate::access::identity::Identity::attach(&self.replica, &mut request)?;
+        let given = request.get_ref();
+        self.check_may_run(&request, &given.namespace, &given.name)
+            .await?;
+        let caller = Identity::attach(&self.replica, &mut request)?;
         let (message, credentials) = on_leader_as_caller!(self, request, delete);
         let (request, name) = (&message.request_id, &message.name);
         let target = parse_target(request, &message.namespace, name, message.base_revision)?;
@@ -178,6 +182,9 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_run(&request, &given.namespace, &given.name)
+            .await?;
         let message = on_leader!(self, request, StacksClient, resume, forward_without_timeout);
         let target = parse_verb_target(&message)?;
         let now = self.replica.stack(&target.namespace, &target.name);
@@ -193,16 +200,20 @@ impl Stacks for Api {
 
     async fn cancel(
         &self,
-        request: Request<v1::CancelRequest>,
+        mut request: Request<v1::CancelRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let (caller, given) = (Permit::from_request(&request)?.caller, request.get_ref());
         if given.rollback {
+            self.check_may_run(&request, &given.namespace, &given.name)
+                .await?;
             self.require_roles_of_stack(&caller, (&given.namespace, &given.name))
                 .await?;
         }
+        let authorship = Identity::attach(&self.replica, &mut request)?.authorship();
         let message = on_leader!(self, request, StacksClient, cancel, forward_without_timeout);
         let target = parse_target(&message.request_id, &message.namespace, &message.name, None)?;
-        let target = with_author(&message.by, target)?;
+        let mut target = with_author(&message.by, target)?;
+        target.authorship = authorship;
         if message.rollback {
             // The Heat API sets both flags. As in Heat, only the cancelled update is then undone.
             let current = self.replica.stack(&target.namespace, &target.name);
@@ -231,11 +242,14 @@ impl Stacks for Api {
 
     async fn rollback(
         &self,
-        request: Request<v1::RollbackRequest>,
+        mut request: Request<v1::RollbackRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let (caller, given) = (Permit::from_request(&request)?.caller, request.get_ref());
+        self.check_may_run(&request, &given.namespace, &given.name)
+            .await?;
         self.require_roles_of_stack(&caller, (&given.namespace, &given.name))
             .await?;
+        let authorship = Identity::attach(&self.replica, &mut request)?.authorship();
         let message = on_leader!(
             self,
             request,
@@ -245,7 +259,8 @@ impl Stacks for Api {
         );
         let (request, name) = (&message.request_id, &message.name);
         let target = parse_target(request, &message.namespace, name, message.base_revision)?;
-        let target = with_author(&message.by, target)?;
+        let mut target = with_author(&message.by, target)?;
+        target.authorship = authorship;
         let rollback = Unplanned::Rollback(message.to_revision);
         self.check_unplanned(&target, rollback).await?;
         let named = message.to_revision.map(Revision);
@@ -258,6 +273,9 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::CheckReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_run(&request, &given.namespace, &given.name)
+            .await?;
         let message = on_leader!(self, request, StacksClient, check, forward_without_timeout);
         self.check_on_leader(&message).await.map(Response::new)
     }
@@ -345,6 +363,9 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_run(&request, &given.namespace, &given.name)
+            .await?;
         let message = on_leader!(
             self,
             request,
@@ -367,6 +388,9 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_run(&request, &given.namespace, &given.name)
+            .await?;
         let (message, credentials) = on_leader_as_caller!(self, request, begin_check);
         let mut target = parse_verb_target(&message)?;
         target.credentials = credentials;
@@ -416,8 +440,12 @@ impl Stacks for Api {
 
     async fn restore_snapshot(
         &self,
-        request: Request<v1::SnapshotRequest>,
+        mut request: Request<v1::SnapshotRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_run(&request, &given.namespace, &given.name)
+            .await?;
+        let authorship = Identity::attach(&self.replica, &mut request)?.authorship();
         let message = on_leader!(
             self,
             request,
@@ -425,7 +453,7 @@ impl Stacks for Api {
             restore_snapshot,
             forward_without_timeout
         );
-        operations::restore_snapshot(self, &message).await
+        operations::restore_snapshot(self, &message, authorship).await
     }
 
     async fn delete_snapshot(
@@ -450,6 +478,9 @@ impl Stacks for Api {
         &self,
         request: Request<v1::ApproveRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_run(&request, &given.namespace, &given.name)
+            .await?;
         let message = on_leader!(self, request, StacksClient, approve);
         self.approve_held(&message).await
     }
@@ -458,6 +489,9 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackVerbRequest>,
     ) -> Result<Response<v1::CheckReply>, Status> {
+        let given = request.get_ref();
+        self.check_may_run(&request, &given.namespace, &given.name)
+            .await?;
         let message = on_leader!(
             self,
             request,

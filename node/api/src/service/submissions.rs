@@ -363,6 +363,9 @@ impl Api {
         if !permit.caller.is_member || header.grants.is_empty() {
             header.grants = permit.caller.grants.iter().map(grant_to_proto).collect();
         }
+        if !permit.caller.is_member {
+            header.has_limited_author = permit.caller.is_limited();
+        }
         self.attach_delegation(&permit.caller, header).await
     }
 }

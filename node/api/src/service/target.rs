@@ -1,7 +1,7 @@
 //! The stack or resource that a request names, and the reply to a change of that stack.
 
 use anneal_changes::submission::{author, namespace, request_id};
-use anneal_changes::submitter::{ChangeContext, SubmitOutcome};
+use anneal_changes::submitter::{Authorship, ChangeContext, SubmitOutcome};
 use anneal_proto::v1;
 use anneal_statemachine::id::Revision;
 use anneal_statemachine::outcome::Rejection;
@@ -23,6 +23,7 @@ pub(crate) fn parse_target(
         base: base.map(Revision),
         by: None,
         credentials: None,
+        authorship: Authorship::Inherited,
     })
 }
 

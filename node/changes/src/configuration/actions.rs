@@ -60,6 +60,9 @@ pub(super) fn explicit_work(
         let new = set.get(name).copied();
         let creates_first = creates_first(replica, StackId(stack.id), name, new);
         created_first.extend(creates_first.then_some(id));
+        if planned.clears_taint {
+            directives.push((id, Directive::Unmark));
+        }
         let directive = match planned.action {
             _ if planned.drift == Some(RecordedDrift::Vanished) => Directive::Recreate,
             _ if !plan.refreshed.is_empty() => continue,

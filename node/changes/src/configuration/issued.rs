@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anneal_issuer::keys;
 use anneal_issuer::rules::{self, CorruptRules, RemovedRule, RuleSet};
+use anneal_proto::conflict::{Conflict, ConflictCode};
 use anneal_proto::v1;
 use anneal_statemachine::{StateMachine, id::StackId, record::RecordKind};
 
@@ -47,20 +48,27 @@ impl RuleCache {
     }
 }
 
-/// Warns if the name of a new stack misses a rule for some stacks. Anneal derives that name from the
-/// directory, so the user may expect another name, and with it another account.
-pub(super) fn new_stack_warning(rules: &RuleSet, stack: &str) -> Option<v1::Problem> {
-    let missed = rules.missed_patterns(stack);
-    let rules::RuleKey { name, stacks } = missed.first()?;
-    Some(v1::Problem {
-        severity: "warning".to_owned(),
-        message: format!(
-            "the new stack is named {stack}, and so gets the credential rule {name} for '*' instead \
-             of one for a pattern such as '{stacks}'. To choose another name, apply the directory \
-             with --stack NAME"
-        ),
-        ..Default::default()
-    })
+/// Returns the conflict of a new stack whose name decides between `rules`, although the client has
+/// only derived that name from a directory. The user may expect another name, and so another account.
+pub(super) fn derived_name_conflict(
+    state: &StateMachine,
+    rules: &RuleSet,
+    header: &v1::SubmitHeader,
+) -> Option<Conflict> {
+    let settings = header.configuration.as_ref()?;
+    if !settings.has_derived_name || settings.destroy {
+        return None;
+    }
+    let exists = |name: &str| state.stack_named(&header.namespace, name).is_some();
+    let [first, second] = rules.competing(exists)?;
+    let fact = format!(
+        "the name of a new stack selects its credential rule {}, such as the one for '{}' or for \
+         '{}', but the name {} is only derived from the directory",
+        first.name, first.stacks, second.stacks, header.name
+    );
+    let way_out = "name the stack with `stack = \"NAME\"` in the root's entry of anneal-roots.toml, \
+                   or run `anneal apply --stack NAME` in its directory";
+    Some(Conflict::new(ConflictCode::DerivedStackName, fact, way_out).unacceptable())
 }
 
 pub(super) fn versions(state: &StateMachine, namespace: &str) -> [Option<u64>; 2] {

@@ -16,8 +16,9 @@ use super::{
 
 /// The order of a plan's directives. An instance must be restored before another directive can
 /// apply to it.
-const DIRECTIVE_ORDER: [Directive; 6] = [
+const DIRECTIVE_ORDER: [Directive; 7] = [
     Directive::Restore,
+    Directive::Unmark,
     Directive::Forget,
     Directive::Recreate,
     Directive::Update,
@@ -128,7 +129,7 @@ fn permitted(planned: &PlannedInstance, is_unfinished: bool) -> ActionSet {
     match planned.action {
         // Storing a refreshed object needs no permit. With one, later drift would be reverted.
         InstanceAction::Unchanged => {
-            ActionSet::UPDATE.when(planned.import.is_some() && !planned.is_recorded())
+            ActionSet::UPDATE.when(planned.is_imported() && !planned.is_recorded())
         }
         // An earlier create may turn out to have made an object with other values. The plan does
         // not show the update of that object, so the update is held.

@@ -10,6 +10,8 @@ use crate::submission::{
 };
 use anneal_definition::source_stack::BACKEND;
 use anneal_issuer::rules::{RuleKey, RuleSet};
+use anneal_policy::PolicyScope;
+use anneal_proto::conflict::Conflict;
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Consent, Difference, DriftPolicy, OnFailure, StackOptions},
@@ -110,6 +112,8 @@ pub(crate) struct ConfigurationChange {
     pub(crate) source: SourceChange,
     /// Not yet part of `difference` either.
     pub(crate) basis: PlanBasis,
+    /// The conflicts that the apply must accept.
+    pub(crate) conflicts: Vec<Conflict>,
 }
 
 impl PreparedConfiguration {
@@ -126,6 +130,7 @@ impl PreparedConfiguration {
             run: self.run,
             source: self.source,
             basis: self.basis,
+            conflicts: Conflict::among(&self.plan.summary.warnings),
         };
         (self.plan, change)
     }
@@ -175,7 +180,7 @@ impl ConfigurationSources<'_> {
         }
         let options = stack_options(job.received, job.base.as_ref())?;
         identity::check(header, job.base.as_ref().zip(stack))?;
-        let (policy, mut sandbox) = replica.read(|state| isolation(state, &header.namespace));
+        let (policy, mut sandbox) = replica.read(|state| isolation(state, PolicyScope::of(header)));
         if matches!(job.purpose, Purpose::Preview) && !is_part_of_apply(header) {
             sandbox = sandbox.for_plans();
         }
@@ -190,6 +195,7 @@ impl ConfigurationSources<'_> {
             .flatten();
         let rules = self.credential_rules(header, &run)?;
         let keys = rules.keys_for(&header.name);
+        let name_conflict = self.check_new_name(job, &rules)?;
         let attempt = self.planner.plan(&ConfigurationRequest {
             header,
             files: &received.files,
@@ -219,10 +225,7 @@ impl ConfigurationSources<'_> {
         })?;
         Ok(match attempt {
             Attempt::Complete(mut plan) => {
-                if stack.is_none() {
-                    let warning = issued::new_stack_warning(&rules, &header.name);
-                    plan.summary.warnings.extend(warning);
-                }
+                (plan.summary.warnings).extend(name_conflict.map(v1::Problem::from));
                 // A rule that was edited or removed meanwhile may have led parts of the plan to
                 // different accounts.
                 if self.credential_rules(header, &run)?.find(&keys) != rules.find(&keys) {
@@ -233,6 +236,24 @@ impl ConfigurationSources<'_> {
             }
             Attempt::Incomplete(retry) => Attempt::Incomplete(retry),
         })
+    }
+
+    /// Fails if a derived name would choose the account of a new stack, before that account is used.
+    /// Returns the conflict instead for a plan that is only displayed.
+    fn check_new_name(
+        &self,
+        job: &Job<'_>,
+        rules: &RuleSet,
+    ) -> Result<Option<Conflict>, SubmitError> {
+        if job.base.is_some() {
+            return Ok(None);
+        }
+        let header = &job.received.header;
+        let is_displayed = (header.configuration.as_ref()).is_some_and(|it| it.is_discarded);
+        match (self.replica).read(|state| issued::derived_name_conflict(state, rules, header)) {
+            Some(conflict) if !is_displayed => Err(SubmitError::Unaccepted(vec![conflict])),
+            conflict => Ok(conflict),
+        }
     }
 
     /// Returns the namespace's credential rules, or no rules if they do not concern `run`.
@@ -510,6 +531,11 @@ fn stack_options(
     if options.on_failure == OnFailure::Rollback {
         let message = "a Terraform configuration cannot be rolled back on failure, because the \
             rollback would make changes without a reviewed plan: use --on-failure halt or continue";
+        return Err(SubmitError::Argument(message.to_owned()));
+    }
+    if header.options.unwrap_or_default().drift() == v1::DriftPolicy::Repair {
+        let message = "the drift policy `repair` is only for templates: for a Terraform \
+            configuration, use --drift heal or report";
         return Err(SubmitError::Argument(message.to_owned()));
     }
     if received.credentials.is_some() {

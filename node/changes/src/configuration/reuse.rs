@@ -8,6 +8,7 @@ use std::{any::Any, sync::Arc};
 use crate::submission::{
     CurrentStack, ReceivedSubmission, StackReader as _, SubmitError, predecessor, stored_head,
 };
+use anneal_policy::PolicyScope;
 use anneal_statemachine::command::Difference;
 use anneal_store::replica::Replica;
 
@@ -16,6 +17,7 @@ use super::{
     ConfigurationChange, ConfigurationPlan, ConfigurationRequest, ConfigurationSources, Purpose,
     StoredStack, identity, last_apply, planning_host, source,
 };
+use crate::conflicts;
 use crate::isolation::isolation;
 use crate::kept::{ITEM_BYTES, KeptPreviews, Snapshot};
 
@@ -39,6 +41,11 @@ impl ConfigurationSources<'_> {
         if header.returns_inputs {
             let document = crate::inputs::parameters_document(&change.difference);
             plan.extra_documents.push(document);
+        }
+        if conflicts::forbids_apply(&plan.summary) {
+            plan.summary.plan_id.clear();
+            plan.record.clear();
+            plan.reusable = None;
         }
         // Whether an object may be imported also depends on other stacks.
         if let Some(inputs) =
@@ -67,6 +74,7 @@ impl ConfigurationSources<'_> {
             Err(_) => self.prepare(received, purpose)?.into_parts().1,
         };
         self.compiler.admit(header, &change.difference)?;
+        conflicts::require_accepted(header, std::mem::take(&mut change.conflicts))?;
         source::record(self.replica, received, &mut change)?;
         last_apply::record(self.replica, header, &mut change);
         if let Some((run, credentials)) = change.run.as_ref().zip(received.credentials.as_ref()) {
@@ -88,7 +96,7 @@ impl ConfigurationSources<'_> {
     ) -> Result<ConfigurationChange, &'static str> {
         let (replica, header, host) = (self.replica, &received.header, self.monitor.host());
         let base = replica.stack(&header.namespace, &header.name);
-        let (policy, sandbox) = replica.read(|state| isolation(state, &header.namespace));
+        let (policy, sandbox) = replica.read(|state| isolation(state, PolicyScope::of(header)));
         let stack = base.as_ref().map(|base| outline(replica, base));
         let stack = stack.transpose().map_err(|_| "unreadable stack")?;
         let store = directory_store(replica, base.as_ref().map(|base| base.id));

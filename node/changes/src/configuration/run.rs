@@ -209,7 +209,8 @@ impl<'a> Run<'a> {
             && is_empty(difference);
         let has_same_names = next.passed.patterns == self.stored.passed.patterns
             && next.passed.is_empty() == self.stored.passed.is_empty()
-            && next.rules == self.stored.rules;
+            && next.rules == self.stored.rules
+            && next.cluster_inputs == self.stored.cluster_inputs;
         if is_idle && (has_same_names || self.keeps_record()) {
             return Ok(None);
         }
@@ -237,7 +238,25 @@ impl<'a> Run<'a> {
             branch: self.settings().map_or("", |it| &it.branch).to_owned(),
             requested_by: String::new(),
             rules: Vec::new(),
+            cluster_inputs: self.cluster_inputs(),
         }
+    }
+
+    /// Returns the stack's earlier answers, and the inputs that `--cluster-credentials` leaves out
+    /// of this run. An input that the caller lacks gets no answer, because no user has seen it.
+    fn cluster_inputs(&self) -> Vec<String> {
+        let credentials = self.received.credentials.as_ref();
+        let mut names = self.stored.answers(credentials.is_some()).to_vec();
+        if self.choice() == ClusterCredentials::Run {
+            let inputs = self.settings().into_iter().flat_map(|it| &it.caller_inputs);
+            let left_out = inputs.filter(|input| {
+                input.is_set && !credentials.is_some_and(|passed| input.is_in(passed))
+            });
+            names.extend(left_out.map(|input| input.answer_name().to_owned()));
+            names.sort();
+            names.dedup();
+        }
+        names
     }
 }
 

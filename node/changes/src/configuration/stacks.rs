@@ -9,7 +9,7 @@ use anneal_definition::{Files, ParameterValues};
 use anneal_issuer::keys::{self, IssuerError};
 use anneal_issuer::rules::{CorruptRules, RuleSet};
 use anneal_issuer::token::Signer;
-use anneal_policy::Policy;
+use anneal_policy::{Policy, PolicyScope};
 use anneal_provider_core::Sandbox;
 use anneal_resource::sandbox;
 use anneal_statemachine::id::{InstanceId, StackId};
@@ -94,7 +94,7 @@ impl StoredStacks for ReplicaStacks {
             let stack = state
                 .stack(StackId(id))
                 .ok_or_else(SubmitError::stack_changed)?;
-            Ok(isolation(state, &stack.row.namespace))
+            Ok(isolation(state, PolicyScope::of_row(stack.row)))
         })
     }
 

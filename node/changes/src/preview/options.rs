@@ -29,7 +29,8 @@ fn values(options: &StackOptions) -> [(&'static str, String); 9] {
         OnFailure::Rollback => "rollback",
     };
     let drift = match options.drift {
-        DriftPolicy::Heal => "heal",
+        DriftPolicy::Heal if options.recreates_missing => "heal",
+        DriftPolicy::Heal => "repair",
         DriftPolicy::Report => "report",
     };
     let when_out_of_date = if options.reviews_when_out_of_date {

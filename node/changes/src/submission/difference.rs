@@ -10,6 +10,7 @@ use anneal_statemachine::{
         StackOptions,
     },
     id::{StackId, Text},
+    level::Feature,
     row::DesiredRow,
 };
 
@@ -153,7 +154,7 @@ pub fn merge_options(given: Option<v1::StackOptions>, before: StackOptions) -> S
     };
     let drift = match given.drift() {
         v1::DriftPolicy::Unspecified => before.drift,
-        v1::DriftPolicy::Heal => DriftPolicy::Heal,
+        v1::DriftPolicy::Heal | v1::DriftPolicy::Repair => DriftPolicy::Heal,
         v1::DriftPolicy::Report => DriftPolicy::Report,
     };
     let some_unless_zero = |given: u64| Some(given).filter(|given| *given > 0);
@@ -161,6 +162,7 @@ pub fn merge_options(given: Option<v1::StackOptions>, before: StackOptions) -> S
         on_failure,
         timeout_ms: given.timeout_ms.map_or(before.timeout_ms, some_unless_zero),
         drift,
+        recreates_missing: before.recreates_missing,
         observe_interval_ms: given
             .observe_interval_ms
             .unwrap_or(before.observe_interval_ms),
@@ -179,10 +181,25 @@ pub fn merge_options(given: Option<v1::StackOptions>, before: StackOptions) -> S
         publishes_state: before.publishes_state,
         lacks_check_credentials: before.lacks_check_credentials,
         source: before.source,
+        has_limited_author: before.has_limited_author,
         reviews_when_out_of_date: (given.review_when_out_of_date)
             .unwrap_or(before.reviews_when_out_of_date),
         replaces_lost_creates: (given.replace_lost_creates).unwrap_or(before.replaces_lost_creates),
     }
+}
+
+/// Like [`merge_options`], but also records whether the user of a template has chosen `heal`.
+pub(crate) fn merge_template_options(
+    given: Option<v1::StackOptions>,
+    before: StackOptions,
+    stored: &dyn StackReader,
+) -> StackOptions {
+    let drift = given.unwrap_or_default().drift();
+    let mut options = merge_options(given, before);
+    if drift != v1::DriftPolicy::Unspecified && stored.has_feature(Feature::ChosenRecreation) {
+        options.recreates_missing = drift == v1::DriftPolicy::Heal;
+    }
+    options
 }
 
 /// Validates and deduplicates the given tags by Heat's rules. If `given` is `None`, keeps the

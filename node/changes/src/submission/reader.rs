@@ -13,6 +13,7 @@ use anneal_statemachine::{
     command::StackOptions,
     digest::Digest,
     id::{Revision, StackId, Text},
+    level::Feature,
     row::{DefinitionRow, DesiredRow, RevisionRow},
 };
 use bytes::Bytes;
@@ -53,6 +54,11 @@ pub trait StackReader: Send + Sync {
         StackOptions::default()
     }
 
+    /// Returns whether the cluster has reached the level of `feature`.
+    fn has_feature(&self, _feature: Feature) -> bool {
+        true
+    }
+
     /// Returns whether the stack matches its newest revision and has no obsolete objects.
     fn is_converged(&self, stack: StackId) -> bool;
 
@@ -79,7 +85,8 @@ pub trait StackReader: Send + Sync {
     /// Returns the health of each member of `group`, by name.
     fn member_health(&self, stack: StackId, group: &str) -> BTreeMap<String, MemberHealth>;
 
-    /// Returns whether `resource` has, or may have, an object.
+    /// Returns whether `resource` has, or may have, an object. A missing object whose recreation is
+    /// held does not count.
     fn may_exist(&self, stack: StackId, resource: &str) -> bool;
 
     /// Returns the names of the stack's resources, including removed ones that still have objects.

@@ -13,6 +13,8 @@ use anneal_statemachine::{
     command::StackOptions,
     digest::Digest,
     id::{Revision, StackId, Text},
+    level::Feature,
+    outcome::HoldReason,
     row::{DefinitionRow, DesiredRow, PendingStep, RevisionRow, RowKey, RowValue, StackRow},
     view::Status,
 };
@@ -35,6 +37,10 @@ impl StackReader for Replica {
 
     fn initial_options(&self, is_from_heat_api: bool) -> StackOptions {
         anneal_resource::options::initial(self, is_from_heat_api)
+    }
+
+    fn has_feature(&self, feature: Feature) -> bool {
+        self.read(|state| state.feature_level()) >= feature.since()
     }
 
     fn desired(&self, stack: StackId, resource: &str) -> Option<DesiredRow> {
@@ -88,7 +94,15 @@ impl StackReader for Replica {
     fn may_exist(&self, stack: StackId, resource: &str) -> bool {
         self.read(|state| {
             let resource = state.resource(state.resource_named(stack, resource)?)?;
-            Some(resource.current?.row.may_exist())
+            let current = resource.current?;
+            let is_missing = match state.hold_reason(current.id) {
+                Some(HoldReason::Vanished) => true,
+                Some(HoldReason::MassVanish) => {
+                    state.feature_level() >= Feature::ChosenRecreation.since()
+                }
+                _ => false,
+            };
+            Some(current.row.may_exist() && !is_missing)
         })
         .unwrap_or(false)
     }

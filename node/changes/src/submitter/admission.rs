@@ -3,6 +3,7 @@
 
 use crate::submission::{Admission, StackVersion, SubmitError, from_compliance_error};
 use anneal_memory::DiskSpace;
+use anneal_policy::PolicyScope;
 use anneal_resource::storage::added_bytes;
 use anneal_statemachine::{
     command::{Difference, StackAction},
@@ -68,7 +69,7 @@ impl Submitter {
                 return Err(SubmitError::DiskFull(directory.to_owned()));
             }
         }
-        let admission = self.admission(&context.namespace);
+        let admission = self.admission(context.scope());
         let Some(admission) = admission.filter(|_| !is_bookkeeping) else {
             return Ok((difference, None, None));
         };
@@ -98,15 +99,12 @@ impl Submitter {
         Ok((difference, base, turn))
     }
 
-    /// Checks the existing objects of the stack `name` against the namespace's policy. Passes if
-    /// the stack or the policy does not exist.
-    pub(super) async fn check_objects(
-        &self,
-        namespace: &str,
-        name: &str,
-    ) -> Result<(), SubmitError> {
-        let admission = self.admission(namespace);
-        let Some((stack, admission)) = admission.and_then(|it| Some((it.stack(name)?, it))) else {
+    /// Checks the existing objects of a stack against the policy of `scope`. Passes if the stack
+    /// does not exist, or if no rules apply.
+    pub(super) async fn check_objects(&self, scope: PolicyScope<'_>) -> Result<(), SubmitError> {
+        let admission = self.admission(scope);
+        let found = admission.and_then(|it| Some((it.stack(scope.stack)?, it)));
+        let Some((stack, admission)) = found else {
             return Ok(());
         };
         run_blocking(move || {
@@ -124,8 +122,23 @@ impl Submitter {
     ///
     /// Returns [`SubmitError::Policy`] if the stack has a resource that the policy forbids.
     pub async fn check_not_frozen(&self, stack: StackId) -> Result<(), SubmitError> {
-        let namespace = (self.replica).read(|it| Some(it.stack(stack)?.row.namespace.clone()));
-        let Some(admission) = namespace.and_then(|it| self.admission(&it)) else {
+        let Some(row) = self.replica.read(|it| Some(it.stack(stack)?.row.clone())) else {
+            return Ok(());
+        };
+        self.check_stack(stack, PolicyScope::of_row(&row)).await
+    }
+
+    /// Checks the objects and the declared resources of `stack` against the policy of `scope`.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`SubmitError::Policy`] if the stack has a resource that the policy forbids.
+    pub async fn check_stack(
+        &self,
+        stack: StackId,
+        scope: PolicyScope<'_>,
+    ) -> Result<(), SubmitError> {
+        let Some(admission) = self.admission(scope) else {
             return Ok(());
         };
         run_blocking(move || {
@@ -137,8 +150,8 @@ impl Submitter {
         .await
     }
 
-    fn admission(&self, namespace: &str) -> Option<Admission> {
-        Admission::of(&self.replica, &self.compilers.built_in, namespace)
+    fn admission(&self, scope: PolicyScope<'_>) -> Option<Admission> {
+        Admission::of(&self.replica, &self.compilers.built_in, scope)
     }
 }
 

@@ -5,6 +5,7 @@
 //! rollback that is no longer needed.
 
 use crate::submission::{StackReader as _, SubmitError, cluster_author};
+use anneal_policy::Authorship;
 use anneal_statemachine::{
     command::{Change, Consent, StackAction},
     id::{RequestId, Revision, StackId},
@@ -48,6 +49,7 @@ impl Submitter {
             base: None,
             by: Some(cluster_author("--on-failure rollback")),
             credentials: None,
+            authorship: Authorship::Inherited,
         };
         let changing = ChangeKind::Rollback {
             stack,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::submission::{ReceivedSubmission, SubmitError};
 use anneal_plan_summary::PlanReport;
+use anneal_policy::PolicyScope;
 use anneal_proto::v1::{self, plan_document::Kind};
 use anneal_statemachine::{
     StateMachine,
@@ -213,7 +214,7 @@ impl Submitter {
         let header = &received.header;
         self.wait_for_pending_change(&header.namespace, &header.name)
             .await?;
-        self.check_objects(&header.namespace, &header.name).await?;
+        self.check_objects(PolicyScope::of(header)).await?;
         let (submission, incremental) = (Arc::clone(received), self.incremental);
         self.run_submission_job(received, move |compiler, replica| {
             let sources = ConfigurationSources {

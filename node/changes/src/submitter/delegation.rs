@@ -178,5 +178,6 @@ fn decode(mut bytes: Bytes, verified_ms: Option<u64>) -> Option<ConfigurationCha
         run: None,
         source: SourceChange::Keep,
         basis: PlanBasis::default(),
+        conflicts: Vec::new(),
     })
 }

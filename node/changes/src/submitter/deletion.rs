@@ -83,6 +83,6 @@ impl Submitter {
         check_prevent_destroy(&self.replica, (&context.namespace, &context.name))?;
         publication::check_deletion(&self.replica, &context.namespace, &context.name)?;
         self.check_adopted(context)?;
-        self.check_objects(&context.namespace, &context.name).await
+        self.check_objects(context.scope()).await
     }
 }

@@ -9,12 +9,13 @@ use crate::submission::{
     values::{SecretScope, StackValues},
 };
 use anneal_definition::{
-    Evaluator, Files, Lookup as _, ParameterValues, SourceText,
+    Delegated, Evaluator, Files, Lookup as _, ParameterValues, SourceText,
     nested::{
         RESOLVED_ATTRIBUTE, RESOLVED_PREFIX, mark_sensitive_properties, reject_resolved,
         store_resolved,
     },
 };
+use anneal_policy::{Authorship, PolicyScope};
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Consent, Difference, StackAction},
@@ -61,8 +62,9 @@ impl Submitter {
             ..Default::default()
         };
         let (revision, is_stopped) = (current.revision, current.stop.is_some());
+        let scope = PolicyScope::stored(&namespace, &name);
         let news = self
-            .run_job(&namespace, move |compiler, replica| {
+            .run_job(scope, move |compiler, replica| {
                 next_expansion(compiler, replica, &current, &header)
             })
             .await?;
@@ -76,6 +78,7 @@ impl Submitter {
             base: None,
             by: Some(cluster_author(&cause)),
             credentials: None,
+            authorship: Authorship::Inherited,
         };
         let difference = Difference {
             automatic: true,
@@ -324,6 +327,14 @@ pub(super) fn recompile(
     header: &v1::SubmitHeader,
 ) -> Result<PreparedChange, SubmitError> {
     let environment = read_environment(replica, &current)?;
+    // The limits of a Keystone user also bind the resources that appear only now, such as the first
+    // member of an empty group.
+    let mut header = header.clone();
+    if let Some(delegated) = Delegated::from_parameters(&before) {
+        header.delegated = serde_json::to_string(&delegated)
+            .map_err(|error| SubmitError::Internal(error.to_string()))?;
+    }
+    let header = &header;
     let patch = PatchSource {
         header,
         document: SourceText {
@@ -332,7 +343,8 @@ pub(super) fn recompile(
         },
         files: &Files::new(),
     };
-    let compiler = compiler.clone().under_policy(replica, &header.namespace);
+    let scope = PolicyScope::stored(&header.namespace, &header.name);
+    let compiler = compiler.clone().under_policy(replica, scope);
     let prepared = compiler.on_separate_budget(|| {
         compiler.recompile_with_patch(replica, current, before, &environment, &patch)
     })?;

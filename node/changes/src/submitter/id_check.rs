@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anneal_definition::{Evaluator, ParameterValues};
-use anneal_policy::Policy;
+use anneal_policy::{Authorship, Policy, PolicyScope};
 use anneal_proto::v1::{self, check_id_reply::Result as CheckResult};
 use anneal_provider_core::{Registry, Sandbox, is_hosted, shown_id};
 use anneal_statemachine::{
@@ -30,6 +30,8 @@ pub struct IdCheck<'a> {
     pub request: &'a v1::CheckIdRequest,
     /// The roles of the caller.
     pub grants: &'a [v1::Grant],
+    /// Whether the caller's role is limited to namespaces.
+    pub has_limited_caller: bool,
     /// The authenticated caller.
     pub requested_by: &'a str,
     /// Why the caller must not read the object, if so.
@@ -67,9 +69,15 @@ impl Submitter {
             resource: &request.name,
             definition: &definition,
         };
-        let (policy, mut sandbox) = self
-            .replica
-            .read(|state| isolation(state, &request.namespace));
+        let limits = self.replica.read(|state| {
+            let row = state.stack(check.stack)?.row;
+            let mut scope = PolicyScope::of_row(row);
+            if check.has_limited_caller {
+                scope.authorship = Authorship::Limited;
+            }
+            Some(isolation(state, scope))
+        });
+        let (policy, mut sandbox) = limits.ok_or_else(SubmitError::stack_changed)?;
         let read = match self.obstacle_to_read(&check, &parameters).await {
             Some(reason) => ReadResult::Impossible(reason),
             None => {

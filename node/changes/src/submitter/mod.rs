@@ -3,6 +3,7 @@
 
 mod admission;
 mod apply_plan;
+mod authorship;
 mod automatic_rollback;
 mod configuration;
 mod consent;
@@ -30,7 +31,9 @@ use crate::submission::{
 };
 use anneal_definition::Limits;
 use anneal_memory::MemoryMonitor;
-use anneal_proto::v1;
+pub use anneal_policy::Authorship;
+use anneal_policy::PolicyScope;
+use anneal_proto::{conflict::Conflict, v1};
 use anneal_provider_core::activity;
 use anneal_resource::{imports, storage::StorageMeter};
 use anneal_statemachine::{
@@ -53,6 +56,7 @@ pub use self::{
 };
 use crate::{
     configuration::{ConfigurationPlanner, IncrementalPlans},
+    conflicts,
     kept::KeptPreviews,
     preview::DriftMonitor,
     queue::{self, PlanQueue},
@@ -110,6 +114,8 @@ pub struct ChangeContext {
     pub by: Option<Text>,
     /// The caller's delegated credentials, for a deletion or a check.
     pub credentials: Option<Text>,
+    /// The author of the source that the stack has after the change.
+    pub authorship: Authorship,
 }
 
 /// Prepares and proposes stack changes. Clones share the same memory and concurrency limits.
@@ -278,6 +284,8 @@ impl Submitter {
         }
         let (mut prepared, mut effects) =
             self.prepare(context.clone(), Arc::clone(received)).await?;
+        conflicts::require_accepted(header, Conflict::among(&prepared.warnings))?;
+        prepared.warnings.retain(|warning| !warning.is_conflict());
         let change = match (&prepared.base, header.verb()) {
             (None, _) => ChangeKind::Create,
             (Some(current), v1::Verb::Delete) => {
@@ -564,7 +572,16 @@ impl ChangeContext {
             by: author(&header.by)?,
             credentials: (header.verb() == v1::Verb::Delete && !header.delegated.is_empty())
                 .then(|| header.delegated.as_str().into()),
+            authorship: Authorship::of(header),
         })
+    }
+
+    fn scope(&self) -> PolicyScope<'_> {
+        PolicyScope {
+            namespace: &self.namespace,
+            stack: &self.name,
+            authorship: self.authorship,
+        }
     }
 
     fn to_command(&self, change: Change) -> ChangeStack {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::submission::{ReceivedSubmission, SubmitError};
 use anneal_plan_summary::PlanReport;
+use anneal_policy::PolicyScope;
 use anneal_proto::v1;
 use anneal_provider_core::Sandbox;
 use anneal_statemachine::id::StackId;
@@ -69,6 +70,9 @@ pub async fn preview(
     summary.has_changes |= acts > 0 || !summary.unknown_groups.is_empty();
     let warnings = submitter.check_constraints(checks, &received).await?;
     summary.warnings.extend(warnings);
+    if crate::conflicts::forbids_apply(&summary) {
+        summary.plan_id.clear();
+    }
     let plan = PlanReport {
         summary,
         resources,
@@ -92,12 +96,15 @@ pub async fn find_leftovers(
         return Ok(LeftoverResults::default());
     };
     let search = submitter
-        .run_job(&namespace, move |compiler, replica| {
-            let (frontend, registry) = (&*compiler.frontend, &compiler.registry);
-            LeftoverSearch::for_stack(frontend, registry, replica, stack, &|_, is_pending| {
-                is_pending
-            })
-        })
+        .run_job(
+            PolicyScope::stored(&namespace, name),
+            move |compiler, replica| {
+                let (frontend, registry) = (&*compiler.frontend, &compiler.registry);
+                LeftoverSearch::for_stack(frontend, registry, replica, stack, &|_, is_pending| {
+                    is_pending
+                })
+            },
+        )
         .await?;
     Ok(search.run(&submitter.replica, name).await)
 }

@@ -75,7 +75,8 @@ impl Submitter {
         change_kind: ChangeKind,
         difference: Difference,
     ) -> Result<SubmitOutcome, SubmitError> {
-        let (difference, compliant_base, _turn) = self.admit(request, difference).await?;
+        let (mut difference, compliant_base, _turn) = self.admit(request, difference).await?;
+        self.record_authorship(request, &mut difference);
         let SplitDifference { parts, rest } = split_difference(difference).await?;
         let stack = change_kind.stack();
         let change = request.to_command(change_kind.into_change(rest));

@@ -177,9 +177,9 @@ impl Submitter {
             Ok(difference)
         };
         let difference = if has_failed {
-            self.run_job(&context.namespace, job).await?
+            self.run_job(context.scope(), job).await?
         } else {
-            self.run_job_in_namespace(&context.namespace, job).await?
+            self.run_job_in_namespace(context.scope(), job).await?
         };
         self.propose(context, change_kind, difference).await
     }

@@ -36,7 +36,7 @@ impl Submitter {
             }
             let kind = ChangeKind::Update(current.id, current.revision);
             let difference = self
-                .run_job_in_namespace(&context.namespace, move |compiler, replica| {
+                .run_job_in_namespace(context.scope(), move |compiler, replica| {
                     suspension_difference(&compiler.registry, replica, &current, suspended)
                 })
                 .await?;

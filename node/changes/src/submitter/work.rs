@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use anneal_definition::Budget;
+use anneal_policy::PolicyScope;
 use anneal_proto::v1;
 use anneal_provider_core::activity::Activity;
 use anneal_resource::sandbox;
@@ -20,24 +21,24 @@ impl Submitter {
     /// reservation and evaluation budget.
     pub(crate) async fn run_job<T: Send + 'static>(
         &self,
-        namespace: &str,
+        scope: PolicyScope<'_>,
         work: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
-        let mut job = self.job_without_submission(namespace);
+        let mut job = self.job_without_submission(scope.namespace);
         job.lane.namespace.clear();
-        self.run(job, (namespace, None), work).await
+        self.run(job, scope, None, work).await
     }
 
-    /// Runs a blocking job for a user's request. The job waits in the queue of `namespace` and does
+    /// Runs a blocking job for a user's request. The job waits in the queue of its namespace and does
     /// not share its budget with other jobs.
     pub async fn run_job_in_namespace<T: Send + 'static>(
         &self,
-        namespace: &str,
+        scope: PolicyScope<'_>,
         work: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
-        let job = self.job_without_submission(namespace);
-        job.claim.set_namespace(namespace);
-        self.run(job, (namespace, None), work).await
+        let job = self.job_without_submission(scope.namespace);
+        job.claim.set_namespace(scope.namespace);
+        self.run(job, scope, None, work).await
     }
 
     /// Runs a blocking job for a submission, in the queue of its namespace. All jobs of the
@@ -59,7 +60,7 @@ impl Submitter {
             has_plugins: header.configuration.is_some(),
         };
         let stack = Some(header.name.clone());
-        self.run(job, (&header.namespace, stack), work).await
+        self.run(job, PolicyScope::of(header), stack, work).await
     }
 
     fn job_without_submission(&self, namespace: &str) -> Job {
@@ -81,7 +82,8 @@ impl Submitter {
     async fn run<T: Send + 'static>(
         &self,
         job: Job,
-        (namespace, stack): (&str, Option<String>),
+        scope: PolicyScope<'_>,
+        stack: Option<String>,
         work: impl FnOnce(&Compiler, &Replica) -> Result<T, SubmitError> + Send + 'static,
     ) -> Result<T, SubmitError> {
         let plan = Arc::clone(&job.plan);
@@ -90,12 +92,12 @@ impl Submitter {
         let turn = plan.unless_cancelled(self.plans.turn(job)).await?;
         plan.unless_cancelled(claim.reserve()).await??;
         let replica = self.replica.clone();
-        let mut compiler = self.compiler(namespace);
+        let mut compiler = self.compiler(scope.namespace);
         if is_for_user {
-            compiler = compiler.under_policy(&replica, namespace);
+            compiler = compiler.under_policy(&replica, scope);
         }
         let compiler = compiler.with_claim(&claim, stack.as_deref());
-        let sandbox = replica.read(|state| sandbox::of_namespace(state, namespace));
+        let sandbox = replica.read(|state| sandbox::of_scope(state, scope));
         let budget = claim.budget(&compiler.limits);
         let activity = plan.activity.clone();
         let mut cancel = CancelOnDrop(Some((budget.clone(), activity.clone())));

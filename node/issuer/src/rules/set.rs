@@ -123,15 +123,21 @@ impl RuleSet {
         self.select(stack).map(RuleKey::of).collect()
     }
 
-    /// Returns the patterns of the rules that `stack` misses, so that it gets the rule of the same
-    /// name for all stacks. A rule for one exact name is no such pattern.
-    pub fn missed_patterns(&self, stack: &str) -> Vec<RuleKey> {
-        let keys = self.keys_for(stack);
-        let is_fallback = |name: &str| keys.iter().any(|it| it.name == name && it.stacks == "*");
-        let missed = self.rules().iter().filter(|rule| {
-            rule.stacks != "*" && rule.stacks.contains('*') && is_fallback(&rule.name)
-        });
-        missed.map(RuleKey::of).collect()
+    /// Returns two rules of one name that give different credentials, and between which the name of
+    /// a new stack decides. A rule for exactly one stack is out of reach if that stack `exists`.
+    pub fn competing(&self, exists: impl Fn(&str) -> bool) -> Option<[RuleKey; 2]> {
+        let is_reachable =
+            |rule: &&CredentialRule| rule.stacks.contains('*') || !exists(&rule.stacks);
+        let reachable = Vec::from_iter(self.rules().iter().filter(is_reachable));
+        let credentials = |rule: &CredentialRule| CredentialRule {
+            stacks: String::new(),
+            ..rule.clone()
+        };
+        // The rules are sorted by name, so any difference shows between neighbours.
+        let mut pairs = reachable.iter().zip(reachable.iter().skip(1));
+        let (first, second) =
+            pairs.find(|(a, b)| a.name == b.name && credentials(a) != credentials(b))?;
+        Some([RuleKey::of(first), RuleKey::of(second)])
     }
 
     /// Returns the rules that have `keys`.

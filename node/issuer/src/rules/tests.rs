@@ -342,3 +342,26 @@ fn limits_are_enforced() {
         assert!(error.contains(reason), "{error}");
     }
 }
+
+#[test]
+fn rules_compete_if_a_new_name_selects_other_credentials() {
+    let all = "vault * plan=read apply=test";
+    let compete = |lines: &[&str]| {
+        set(lines)
+            .unwrap()
+            .competing(|name| name == "old")
+            .is_some()
+    };
+    assert!(compete(&[all, "vault prod-* plan=read apply=prod"]));
+    assert!(compete(&[all, "vault new plan=read apply=prod"]));
+    assert!(compete(&[
+        "vault dev-* plan=read apply=test",
+        "vault prod-* plan=read apply=prod"
+    ]));
+
+    assert!(!compete(&[all]));
+    assert!(!compete(&["vault prod-* plan=read apply=prod"]));
+    assert!(!compete(&[all, "vault prod-* plan=read apply=test"]));
+    assert!(!compete(&[all, "vault old plan=read apply=prod"]));
+    assert!(!compete(&[AWS, "vault prod-* plan=read apply=prod"]));
+}

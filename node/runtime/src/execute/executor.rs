@@ -150,14 +150,11 @@ impl Executor {
             if !self.wait_for_lease(&action).await {
                 return;
             }
-            let _directory = match prepared {
-                Ok(directory) => directory,
-                Err(reason) => {
-                    let result = lock(&self.unprepared).failed(stack, reason, Instant::now());
-                    self.report(&action, result, ReportedScope::default());
-                    continue;
-                }
-            };
+            if let Err(reason) = prepared {
+                let result = lock(&self.unprepared).failed(stack, reason, Instant::now());
+                self.report(&action, result, ReportedScope::default());
+                continue;
+            }
             if preflight::has_waited_too_long(&action.assignment, started_at.elapsed()) {
                 let result = outcome::declined(DeclineReason::Expired.to_string());
                 self.report(&action, result, ReportedScope::default());
@@ -204,7 +201,7 @@ impl Executor {
     ) -> ActionResult {
         let progress = Arc::new(CallProgress::new(
             Arc::clone(&self.engine),
-            request.snapshot.assignment.clone(),
+            &request,
             Arc::clone(&guard.wait_tracker),
             scopes.clone(),
             takeover::TaggedObjects::new(self),

@@ -14,17 +14,14 @@ use super::executor::Executor;
 use super::outcome;
 use super::request::ProviderEnv;
 
-/// Keeps the files of a stack's directory on this host until it is dropped.
-pub type DirectoryGuard = Option<Box<dyn Send + Sync>>;
-
 /// The working directories on this host. The methods take a stack's namespace and name, and block.
 pub trait HostFiles: Send + Sync {
-    /// Brings the stack's directory up to date. Hold the guard until the call has ended.
+    /// Brings the stack's directory up to date.
     ///
     /// # Errors
     ///
     /// Returns an error if a file cannot be fetched or written.
-    fn prepare(&self, namespace: &str, name: &str) -> io::Result<DirectoryGuard>;
+    fn prepare(&self, namespace: &str, name: &str) -> io::Result<()>;
 
     /// Stores the changes of the stack's directory on a quorum. Returns a warning for the user if
     /// new files exist only on this host.
@@ -36,9 +33,9 @@ pub(crate) async fn prepare(
     replica: &Replica,
     env: &ProviderEnv,
     resource: ResourceId,
-) -> Result<DirectoryGuard, String> {
+) -> Result<(), String> {
     let Some((namespace, name)) = placed_stack(replica, resource) else {
-        return Ok(None);
+        return Ok(());
     };
     let files = Arc::clone(&env.host_files);
     let prepared = spawn_blocking(move || files.prepare(&namespace, &name)).await;

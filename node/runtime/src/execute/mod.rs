@@ -50,7 +50,7 @@ pub use self::cascade::CascadeLookup;
 use self::executor::Executor;
 pub use anneal_resource::sandbox::{RunPurpose, Runs};
 
-pub use self::host_files::{DirectoryGuard, HostFiles};
+pub use self::host_files::HostFiles;
 pub use self::request::ProviderEnv;
 pub(crate) use self::unprepared::DECLINE_FOR;
 use crate::gate::StackGate;

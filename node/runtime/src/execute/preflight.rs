@@ -281,7 +281,7 @@ pub(crate) fn check_and_snapshot(
         }),
         namespace: stack.row.namespace.clone(),
         max_storage_bytes: policy.max_storage_bytes,
-        sandbox: anneal_resource::sandbox::of_namespace(machine, &stack.row.namespace),
+        sandbox: anneal_resource::sandbox::of_row(machine, stack.row),
         stack_name: stack.row.name.clone(),
         trace: machine.trace(assignment.stack).cloned(),
         parameters: stack.row.parameters,

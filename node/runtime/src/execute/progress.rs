@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use anneal_provider_core::lost_create::{LostCreateConsent, LostCreateFinding, Recovery};
-use anneal_provider_core::{Failure, ObjectClaim, ObjectState, Progress};
+use anneal_provider_core::{Failure, IgnoredPaths, ObjectClaim, ObjectState, Progress};
 use anneal_statemachine::command::ActionResult;
 use anneal_statemachine::id::Text;
 use anneal_statemachine::view::AssignmentView;
@@ -67,13 +67,15 @@ pub(super) struct CallProgress {
     wait_tracker: Arc<WaitTracker>,
     scopes: Scopes,
     tagged: TaggedObjects,
+    /// The properties that hold secrets.
+    secret_paths: IgnoredPaths,
     pub(super) lost_host: LostHostProgress,
 }
 
 impl CallProgress {
     pub(super) fn new(
         engine: Arc<Engine>,
-        assignment: AssignmentView,
+        request: &ProviderRequest,
         wait_tracker: Arc<WaitTracker>,
         scopes: Scopes,
         tagged: TaggedObjects,
@@ -81,7 +83,8 @@ impl CallProgress {
     ) -> Self {
         Self {
             engine,
-            assignment,
+            assignment: request.snapshot.assignment.clone(),
+            secret_paths: request.secret_paths(),
             reported_id: Mutex::default(),
             remarks: Mutex::default(),
             is_adopted: AtomicBool::default(),
@@ -131,6 +134,10 @@ impl Progress for CallProgress {
 
     fn remark(&self, remark: &str) {
         lock(&self.remarks).push(remark.to_owned());
+    }
+
+    fn has_secret(&self, property: &str) -> bool {
+        self.secret_paths.touches(property)
     }
 
     fn may_be_adopted(&self) {

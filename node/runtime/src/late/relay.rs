@@ -24,7 +24,7 @@ use tonic::{Code, Request, Response, Status};
 
 use super::peers::connect;
 use super::{LateEvaluator, SharedMemory, applies};
-use crate::execute::{DirectoryGuard, HostFiles};
+use crate::execute::HostFiles;
 
 /// Header that says which issued tokens the requesting call has: `apply` or `check`.
 const PHASE: &str = "anneal-token-phase";
@@ -207,20 +207,20 @@ impl Relay {
         applied.map_err(|error| Status::unavailable(error.to_string()))?;
         let relay = self.clone();
         let response = tokio::task::spawn_blocking(move || {
-            let _directory = relay.prepare_directory(StackId(request.stack_id))?;
+            relay.prepare_directory(StackId(request.stack_id))?;
             Ok::<_, Status>(relay.evaluator.evaluate(&request, purpose))
         });
         (response.await).map_err(|_| Status::internal("the evaluation was aborted"))?
     }
 
     /// Brings this host's copy of the stack's files up to date, if the stack has files. Blocks.
-    fn prepare_directory(&self, stack: StackId) -> Result<DirectoryGuard, Status> {
+    fn prepare_directory(&self, stack: StackId) -> Result<(), Status> {
         let names = self.replica.read(|state| {
             state.home(stack)?;
             let row = state.stack(stack)?.row;
             Some((row.namespace.clone(), row.name.clone()))
         });
-        let prepared = names.map_or(Ok(None), |it| self.host_files.prepare(&it.0, &it.1));
+        let prepared = names.map_or(Ok(()), |it| self.host_files.prepare(&it.0, &it.1));
         prepared.map_err(|error| {
             Status::unavailable(format!("cannot prepare the working directory: {error}"))
         })

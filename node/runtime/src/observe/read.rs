@@ -47,7 +47,7 @@ use super::limits::{READ_TIMEOUT, ReadLimit, ReadLimits};
 use super::read_only::changed_results;
 use crate::execute::duplicates::DuplicateSearch;
 use crate::execute::request::ProviderEnv;
-use crate::execute::{DirectoryGuard, host_files, runs};
+use crate::execute::{host_files, runs};
 use crate::lease::Engine;
 
 /// How long a read waits for the lease. The leader's request may arrive before the engine's first
@@ -151,14 +151,11 @@ impl DriftReader {
     async fn serve_read(&self, instance: InstanceId, is_background: bool) -> (u64, RefreshOutcome) {
         // If the lease does not arrive in time, the read below fails and reports the reason.
         let _ = tokio::time::timeout(LEASE_WAIT_TIMEOUT, self.wait_for_lease()).await;
-        let _directory = match self.prepare_directory(instance).await {
-            Ok(directory) => directory,
-            Err(reason) => {
-                let settled = self.settled(instance);
-                let last_change = settled.map_or(0, |settled| settled.last_change);
-                return (last_change, RefreshOutcome::FailedLocally(reason));
-            }
-        };
+        if let Err(reason) = self.prepare_directory(instance).await {
+            let settled = self.settled(instance);
+            let last_change = settled.map_or(0, |settled| settled.last_change);
+            return (last_change, RefreshOutcome::FailedLocally(reason));
+        }
         match self.settled(instance) {
             Ok(mut settled) => {
                 settled.is_background = is_background;
@@ -176,19 +173,19 @@ impl DriftReader {
         }
     }
 
-    /// Restores the stack's working directory, if the read may open its files.
-    async fn prepare_directory(&self, instance: InstanceId) -> Result<DirectoryGuard, String> {
+    /// Updates the stack's working directory, if the read may open its files.
+    async fn prepare_directory(&self, instance: InstanceId) -> Result<(), String> {
         let placed = self.replica.read(|state| {
             let resource = state.instance(instance)?.row.resource;
             state.placement_host(resource).map(|_| resource)
         });
         let Some(resource) = placed else {
-            return Ok(None);
+            return Ok(());
         };
         // The built-in `terraform_data` exists only in the state.
         let settled = self.settled(instance);
         if settled.is_ok_and(|settled| &*settled.definition.type_name == "terraform_data") {
-            return Ok(None);
+            return Ok(());
         }
         host_files::prepare(&self.replica, &self.env, resource).await
     }
@@ -270,7 +267,7 @@ impl DriftReader {
                 last_change: row.last_change,
                 stack_id: resource.stack,
                 caller_credentials: stack.row.caller_credentials.clone(),
-                sandbox: anneal_resource::sandbox::of_namespace(machine, &stack.row.namespace),
+                sandbox: anneal_resource::sandbox::of_row(machine, stack.row),
                 stack: stack.row.name.clone(),
                 resource: resource.name.clone(),
                 physical_id: row.physical_id.clone(),

@@ -1,11 +1,13 @@
 //! Decides which credentials survive a restore.
 //!
 //! A backup does not record the tokens and certificates that were revoked after it was written. By
-//! default, `anneal cluster restore` therefore revokes all tokens. Certificates are revoked only on
-//! request, because members need theirs to form the cluster.
+//! default, `anneal cluster restore` therefore revokes all tokens and client certificates. The
+//! certificates of members are revoked only on request, because they need them to form the cluster.
 //!
 //! The issuer's keys are treated like tokens. A key in the backup may have been retired or stolen
 //! since, and a restored copy of a cluster must not sign for the original by accident.
+
+use std::time::Duration;
 
 use anneal_issuer::{
     keys::{self, IssuerError},
@@ -13,19 +15,26 @@ use anneal_issuer::{
 };
 use anneal_statemachine::{
     StateMachine,
-    access::{Revocation, Token},
+    access::{CERTIFICATE_BACKDATING_MS, Cutoff, Token},
     command::CommandKind,
     id::RequestId,
     record::RecordAudit,
 };
+use anneal_telemetry::clock::now_ms;
 
 use crate::member::RebootstrapError;
 
-/// How far `anneal tls` backdates a new certificate to allow for clock skew, in milliseconds.
-///
-/// Restoring a backup revokes the certificates dated before the restore. That cutoff is moved back
-/// by this amount, so that certificates issued just after the restore are accepted.
-const CERTIFICATE_BACKDATING_MS: u64 = 5 * 60 * 1000;
+/// Selects which certificates from before a restore stay valid.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RetainedCertificates {
+    /// Every member and client needs a new certificate.
+    #[default]
+    None,
+    /// Every client needs a new certificate.
+    Members,
+    /// Even a certificate that was revoked after the backup is valid.
+    All,
+}
 
 /// Selects which credentials of the previous cluster stay valid after a restore. By default, none
 /// do.
@@ -35,8 +44,8 @@ pub struct RetainedCredentials {
     pub all_tokens: bool,
     /// Keep the tokens with these ids.
     pub token_ids: Vec<String>,
-    /// Keep accepting certificates that were issued before the restore.
-    pub certificates: bool,
+    /// The certificates that stay valid although they were issued before the restore.
+    pub certificates: RetainedCertificates,
 }
 
 impl RetainedCredentials {
@@ -44,7 +53,7 @@ impl RetainedCredentials {
         Self {
             all_tokens: true,
             token_ids: Vec::new(),
-            certificates: true,
+            certificates: RetainedCertificates::All,
         }
     }
 
@@ -62,23 +71,38 @@ impl RetainedCredentials {
         Ok(tokens.into_iter().partition(is_kept))
     }
 
-    /// Returns the commands that revoke `tokens`. Unless certificates are kept, the commands also
-    /// revoke every certificate issued before the restore.
-    pub(super) fn revocations(&self, tokens: &[Token], by: &str, now_ms: u64) -> Vec<CommandKind> {
+    /// Returns the commands that revoke `tokens`, and the certificates that are not kept.
+    pub(super) fn revocations(&self, tokens: &[Token], by: &str, wall_ms: u64) -> Vec<CommandKind> {
         let tokens = tokens.iter().map(|token| CommandKind::RevokeToken {
             request: request(),
             id: token.id.clone(),
         });
-        let certificates = (!self.certificates).then(|| CommandKind::RevokeCertificate {
-            request: request(),
-            certificate: Revocation::all_until(
-                now_ms.saturating_sub(CERTIFICATE_BACKDATING_MS),
-                "all certificates issued before the restore".into(),
-                Some(by.into()),
-            ),
+        let cutoff = match self.certificates {
+            RetainedCertificates::None => Some((Cutoff::All, "all certificates")),
+            RetainedCertificates::Members => Some((Cutoff::Clients, "client certificates")),
+            RetainedCertificates::All => None,
+        };
+        // Backdate the cutoff like a certificate, so that one issued after the restore is accepted.
+        let cutoff_ms = wall_ms.saturating_sub(CERTIFICATE_BACKDATING_MS);
+        let certificates = cutoff.map(|(cutoff, which)| {
+            let name = format!("{which} issued before the restore");
+            CommandKind::RevokeCertificate {
+                request: request(),
+                certificate: cutoff.revocation(cutoff_ms, name.into(), Some(by.into())),
+            }
         });
         let revocations = tokens.chain(certificates);
         revocations.map(|kind| audited(kind, by)).collect()
+    }
+
+    /// Waits until a new certificate is later than the cutoff of a restore at `restored_ms`. The
+    /// dates of a certificate are whole seconds, so one from the same second would be revoked too.
+    pub(super) async fn outlast_cutoff(&self, restored_ms: u64) {
+        if self.certificates != RetainedCertificates::All {
+            let next_second_ms = (restored_ms + 1).next_multiple_of(1000);
+            let remaining_ms = next_second_ms.saturating_sub(now_ms()).min(1000);
+            tokio::time::sleep(Duration::from_millis(remaining_ms)).await;
+        }
     }
 
     /// Returns the command that discards the issuer's keys, unless they are kept or the issuer is

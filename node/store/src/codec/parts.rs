@@ -346,6 +346,8 @@ pub(super) fn options(options: &StackOptions) -> proto::StackOptions {
         source: options.source.as_ref().map(digest),
         reviews_when_out_of_date: options.reviews_when_out_of_date,
         replaces_lost_creates: options.replaces_lost_creates,
+        has_limited_author: options.has_limited_author,
+        recreates_missing: options.recreates_missing,
     }
 }
 
@@ -371,6 +373,8 @@ pub(super) fn read_options(options: proto::StackOptions) -> Result<StackOptions,
         source: read_optional_digest(options.source)?,
         reviews_when_out_of_date: options.reviews_when_out_of_date,
         replaces_lost_creates: options.replaces_lost_creates,
+        has_limited_author: options.has_limited_author,
+        recreates_missing: options.recreates_missing,
     })
 }
 
@@ -388,6 +392,7 @@ pub(super) fn settings(settings: &Settings) -> proto::Settings {
         items_per_entry: Some(settings.items_per_entry),
         tells_per_entry: Some(settings.tells_per_entry),
         heat_reports_drift: settings.heat_reports_drift,
+        heat_recreates_missing: settings.heat_recreates_missing,
     }
 }
 
@@ -407,6 +412,7 @@ pub(super) fn read_settings(settings: Option<proto::Settings>) -> Result<Setting
         items_per_entry: settings.items_per_entry.unwrap_or(defaults.items_per_entry),
         tells_per_entry: settings.tells_per_entry.unwrap_or(defaults.tells_per_entry),
         heat_reports_drift: settings.heat_reports_drift,
+        heat_recreates_missing: settings.heat_recreates_missing,
     })
 }
 

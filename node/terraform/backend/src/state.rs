@@ -83,6 +83,15 @@ impl State {
             publisher: head.anneal_publisher,
         })
     }
+
+    /// Returns whether the state has neither objects nor outputs.
+    pub fn is_empty(&self) -> bool {
+        let has_outputs = || {
+            let file: Json = serde_json::from_slice(&self.bytes).unwrap_or_default();
+            (file["outputs"].as_object()).is_some_and(|outputs| !outputs.is_empty())
+        };
+        !self.has_objects && !has_outputs()
+    }
 }
 
 impl fmt::Debug for State {

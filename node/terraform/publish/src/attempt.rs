@@ -88,7 +88,7 @@ impl<'a> Attempt<'a> {
     ) -> Option<Self> {
         let (row, is_destroyed, sandbox, mut progress) = context.replica.read(|state| {
             let row = state.stack(stack)?.row.clone();
-            let sandbox = anneal_resource::sandbox::of_namespace(state, &row.namespace);
+            let sandbox = anneal_resource::sandbox::of_row(state, &row);
             Some((
                 row,
                 is_destroyed(state, stack),
@@ -500,8 +500,8 @@ impl<'a> Attempt<'a> {
         let run = spawn_blocking(move || runs.current(stack, RunPurpose::Publish)).await;
         let run = run.map_err(|error| Problem::Failed(error.to_string()))?;
         self.obstacle = obstacle(&run);
-        let sandbox = (self.context.replica)
-            .read(|state| anneal_resource::sandbox::of_namespace(state, &self.row.namespace));
+        let sandbox =
+            (self.context.replica).read(|state| anneal_resource::sandbox::of_row(state, &self.row));
         self.environment = Environment::of(&sandbox.with_run(run));
         Ok(true)
     }

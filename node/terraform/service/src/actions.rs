@@ -19,6 +19,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
 use crate::applied::members_equal;
+use crate::lost_creates;
 use crate::stored::{Stored, applied_provider, managed_address};
 
 /// Plans a deletion for each instance whose create has not finished and whose resource is no longer
@@ -141,14 +142,24 @@ pub(crate) fn managed(
         planned.name = change.address.to_resource_name();
         planned.type_name = change.address.resource.type_name.to_string();
         planned.drift = drift.filter(|_| planned.instance.is_some());
+        let stored_instance = stored.instance(plan.stored_address(change));
+        if change.import_id.is_some()
+            && planned.instance.is_some()
+            && planned.drift != Some(RecordedDrift::Vanished)
+            && stored_instance.is_some_and(lost_creates::is_only_taint)
+        {
+            // The stack has the object already. An update removes the taint from its private data.
+            planned.clears_taint = true;
+            planned.is_outdated = true;
+            instances.push(planned);
+            continue;
+        }
         if imports_all || is_converted || change.import_id.is_some() {
             let object = plan.prior_state.resources.get(&change.address);
             planned.import = object.map(|it| export(change, it)).transpose()?;
         }
         let is_idle = change.action == Action::NoOp && change.previous_address.is_none();
-        let instance = planned
-            .instance
-            .and(stored.instance(plan.stored_address(change)));
+        let instance = planned.instance.and(stored_instance);
         let is_flagged = instance.is_some_and(|instance| instance.has_new_attributes);
         planned.is_outdated =
             planned.instance.is_some() && (is_flagged || plan.upgraded.contains(&change.address));
@@ -216,6 +227,7 @@ fn existing(
         is_outdated: false,
         read: None,
         import: None,
+        clears_taint: false,
     }
 }
 
@@ -295,6 +307,7 @@ pub(crate) fn outdated_data_sources(
             is_outdated: false,
             read: None,
             import: None,
+            clears_taint: false,
         })
     });
     outdated.collect()

@@ -86,6 +86,8 @@ pub(crate) struct Recorder<'a> {
     /// The home directory of a plan that has passed credentials, and the path that expressions see.
     pub(crate) home: Option<(&'a str, &'a str)>,
     pub(crate) reviewed: &'a Results,
+    /// Results that take the place of any read of these data sources.
+    pub(crate) substitutes: Option<&'a BTreeMap<InstanceAddress, Value>>,
     pub(crate) results: RefCell<Results>,
     /// Whether the plan has read something that every apply reads again: a remote state, an
     /// ephemeral resource, an object to import, or an object that seems to be missing.
@@ -200,7 +202,8 @@ impl Providers for Recorder<'_> {
             if key.is_none() || request.provider.config.provider.is_builtin() {
                 self.needs_second_read.set(true);
             }
-            let reviewed = self.reviewed(key.as_ref());
+            let substitute = self.substitutes.and_then(|it| it.get(&request.address));
+            let reviewed = (substitute.cloned()).or_else(|| self.reviewed(key.as_ref()));
             let is_forwarded = self.needs_plugin(request, reviewed.is_some());
             (request, key, reviewed, is_forwarded)
         });

@@ -17,9 +17,8 @@
 //!     stored.json     the bundles of the file store that apply/ contains
 //!     listing.json    the files that apply/ last had in common with the file store
 //!     destroyed.json  the stack whose destroy was requested; its events decide on the removal
-//!     trimmed         says whether apply/ may lack uploaded files
 //!     lock            held while a plan uses plan/ or plan-user/
-//!     usage.lock      held, and shared, by every plan, action and read
+//!     usage.lock      held, and shared, by every plan
 //! ```
 //!
 //! `CLUSTER` is the id that the cluster had before any restore, so that a restore changes no path.
@@ -31,31 +30,28 @@
 //! revision's upload is moved from `staged/` to `apply/` if necessary. A rejected submission
 //! therefore never changes `apply/`, and a crash after the commit loses nothing.
 //!
-//! The directory is a cache of the file store: see [`cache`]. An [`idle`] stack keeps only the
-//! files that the store cannot replace: see [`trim`].
+//! The directory is a cache of the file store: see [`cache`].
 
 mod cache;
 mod copies;
 mod handover;
 mod head;
-mod idle;
 mod layout;
 mod listing;
+mod orphans;
 mod outputs;
 mod owner;
 mod plan_copy;
 mod previews;
+mod refill;
 mod space;
-mod spared;
 mod storage;
 mod tokens;
 mod tree;
-mod trim;
 mod upkeep;
-mod usage;
 
-use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
@@ -63,20 +59,18 @@ use anneal_planner::{ConfigurationRequest, FileId, HOME_PLACEMENT, SubmitError, 
 use anneal_proto::v1::{self, inventory_entry::Kind};
 use anneal_tf_modules::Config;
 use anneal_tf_plan::{PlannedChanges, token_error};
-use anneal_tf_syntax::Diagnostic;
 
 pub use self::cache::Snapshot;
 use self::copies::{Copies, Staged, Upload};
 pub(crate) use self::head::Pin;
-pub use self::idle::{StackProgress, Trimmer};
 use self::layout::Layout;
+pub(crate) use self::orphans::{Evidence, Orphan};
 pub(crate) use self::outputs::stored_outputs;
 pub(crate) use self::previews::RecordedFile;
 use self::space::Room;
-use self::storage::StackKey;
+use self::storage::{DeletedFiles, StackKey};
 use self::tree::Entry;
 pub use self::upkeep::{Cleanup, WorkingDirectories};
-pub use self::usage::DirectoryInUse;
 use crate::files::UploadView;
 use crate::pin;
 use crate::problems::Failure;
@@ -100,6 +94,8 @@ pub(crate) struct WorkingDirectory<'a> {
     record_room: u64,
     /// Whether the plan must be repeated in `plan/`.
     is_rejected: Cell<bool>,
+    /// The deleted files of which later plans must still look for [`orphans`].
+    deleted_sources: RefCell<DeletedFiles>,
     copies: Option<Copies<'a>>,
 }
 
@@ -126,6 +122,7 @@ impl<'a> WorkingDirectory<'a> {
             room: Room::default(),
             record_room: 0,
             is_rejected: Cell::default(),
+            deleted_sources: RefCell::default(),
             copies: None,
         })
     }
@@ -197,6 +194,7 @@ impl<'a> WorkingDirectory<'a> {
             files: request.files,
             metadata: &configuration.file_metadata,
             directories: inventory.map(complete_directories).unwrap_or_default(),
+            private_directories: inventory.map(private_directories).unwrap_or_default(),
             is_destroy: configuration.destroy,
             sandbox: request.sandbox,
             apply_sandbox: request.sandbox.for_applies(),
@@ -243,6 +241,7 @@ impl<'a> WorkingDirectory<'a> {
             room,
             record_room,
             is_rejected: Cell::default(),
+            deleted_sources: RefCell::default(),
             copies: Some(copies),
         })
     }
@@ -270,8 +269,8 @@ impl<'a> WorkingDirectory<'a> {
         self.is_rejected.get()
     }
 
-    /// Returns whether actions need this plan's upload, because the store has lost files that were
-    /// trimmed from `apply/`.
+    /// Returns whether actions need this plan's upload, because the store has lost files that
+    /// `apply/` lacks: see [`refill`].
     pub(crate) fn is_incomplete(&self) -> bool {
         self.copies.as_ref().is_some_and(|it| it.is_incomplete)
     }
@@ -328,18 +327,22 @@ impl<'a> WorkingDirectory<'a> {
         ))
     }
 
-    /// Warns if files that an earlier apply generated have outlived their sources.
-    pub(crate) fn warn_about_leftovers(&self) -> Option<Diagnostic> {
-        let leftovers = self.copies.as_ref()?.leftovers();
-        let summary = format!(
-            "the cluster keeps generated files whose sources are gone, such as {:?} ({} in all)",
-            leftovers.first()?,
-            leftovers.len()
-        );
-        Some(Diagnostic::warning(summary).with_detail(
-            "Generated files outlive a clean checkout, and may be deployed again. To start without \
-             them, pass --clean-workdir. To repeat a build, pass -replace=ADDRESS.",
-        ))
+    /// Returns a generated file that has outlived its source, if the plan `runs_programs` that could
+    /// ship the file. Otherwise, the new revision leaves the question to the next such plan.
+    pub(crate) fn find_orphan(&self, runs_programs: bool) -> Result<Option<Orphan>, SubmitError> {
+        let Some(copies) = &self.copies else {
+            return Ok(None);
+        };
+        let deleted = copies.deleted_files().map_err(disk_error)?;
+        let orphan = copies.find_orphan(&deleted).map_err(disk_error)?;
+        // A clean plan does not see the generated files, which stay unless the plan has actions.
+        let is_open = copies.is_clean() || (orphan.is_some() && !runs_programs);
+        self.deleted_sources.replace(if is_open {
+            deleted
+        } else {
+            DeletedFiles::new()
+        });
+        Ok(orphan.filter(|_| runs_programs))
     }
 
     /// Returns whether the plan's providers have written to the plan's copy.
@@ -426,7 +429,14 @@ impl<'a> WorkingDirectory<'a> {
             return Ok(None);
         };
         let outputs = outputs::of_plan(plan, &copies.layout().root);
-        let staged = copies.stage(has_actions, has_destroy_provisioner, outputs, self.room);
+        let deleted = self.deleted_sources.borrow().clone();
+        let staged = copies.stage(
+            has_actions,
+            has_destroy_provisioner,
+            outputs,
+            deleted,
+            self.room,
+        );
         let Staged { upload, bundle } = staged.map_err(disk_error)?;
         let host = self.placement.to_owned();
         Ok(Some((Pin { host, upload }, bundle)))
@@ -487,6 +497,16 @@ fn complete_directories(inventory: &v1::Inventory) -> BTreeSet<&Path> {
         }
     }
     &listed - &partial
+}
+
+/// Returns the modes of the directories that the client keeps from group or others.
+fn private_directories(inventory: &v1::Inventory) -> BTreeMap<&Path, u32> {
+    let private = inventory.entries.iter().filter(|entry| entry.mode != 0);
+    let modes = private.filter_map(|entry| {
+        let path = Path::new(&entry.path).strip_prefix(&inventory.parents);
+        Some((path.ok()?, entry.mode))
+    });
+    modes.collect()
 }
 
 fn check_relative(path: &str) -> Result<(), SubmitError> {

@@ -11,6 +11,7 @@ mod actions;
 mod applied;
 mod archives;
 mod blocks;
+mod caller_inputs;
 mod changed_files;
 mod data_sources;
 mod deferral;
@@ -28,10 +29,12 @@ mod lost_creates;
 mod missing_objects;
 mod namespace;
 mod object_order;
+mod other_accounts;
 mod outdated_reads;
 mod outputs;
 mod partial_destroy;
 mod pin;
+mod plan_phase;
 mod plan_user;
 mod planned_outputs;
 mod problems;
@@ -45,6 +48,7 @@ mod shared_objects;
 mod state_file;
 mod state_import;
 mod stored;
+mod stored_identity;
 mod thread;
 mod tokens;
 mod type_changes;
@@ -70,9 +74,7 @@ use anneal_tf_plan_io::providers::PluginPool;
 pub use crate::interrupted::CallRecords;
 
 use crate::directory::WorkingDirectory;
-pub use crate::directory::{
-    Cleanup, DirectoryInUse, Snapshot, StackProgress, Trimmer, WorkingDirectories,
-};
+pub use crate::directory::{Cleanup, Snapshot, WorkingDirectories};
 use crate::edits::Edit;
 pub use crate::late::{LateInputs, Runs, SharedValues, SharingError};
 use crate::problems::Failure;
@@ -93,7 +95,6 @@ pub struct Configurations {
     pool: PluginPool,
     late: Option<Arc<LateInputs>>,
     peers: Option<Arc<dyn PluginPeers>>,
-    on_upload: Box<dyn Fn() + Send + Sync>,
 }
 
 impl Configurations {
@@ -104,7 +105,6 @@ impl Configurations {
             pool,
             late: None,
             peers: None,
-            on_upload: Box::new(|| ()),
         }
     }
 
@@ -112,13 +112,6 @@ impl Configurations {
     #[must_use]
     pub fn with_peers(mut self, peers: Arc<dyn PluginPeers>) -> Self {
         self.peers = Some(peers);
-        self
-    }
-
-    /// Sets a function to call whenever a plan has written its upload to disk.
-    #[must_use]
-    pub fn on_upload(mut self, listener: impl Fn() + Send + Sync + 'static) -> Self {
-        self.on_upload = Box::new(listener);
         self
     }
 
@@ -159,6 +152,7 @@ impl Configurations {
             )
         };
         let configuration = request.header.configuration.as_ref().ok_or_else(missing)?;
+        caller_inputs::check(request, configuration, &self.settings.host_directory)?;
         if configuration.evaluates_checks {
             let plan = self.in_directory(request, configuration, |run| run.evaluate_checks())?;
             return plan.map(Attempt::Complete);
@@ -218,10 +212,7 @@ impl Configurations {
             .user()
             .map_err(|failure| SubmitError::Argument(failure.message))?;
         if configuration.local_directory.is_empty() {
-            let directory =
-                WorkingDirectory::uploaded(host_directory, request, configuration, waits)?;
-            (self.on_upload)();
-            return Ok(directory);
+            return WorkingDirectory::uploaded(host_directory, request, configuration, waits);
         }
         if !self.settings.allows_local_directory {
             let reason = "this member does not accept `local_directory`; upload the files";
@@ -253,6 +244,7 @@ impl Configurations {
             is_display_only: false,
             import: None,
             reads_planned_outputs: std::cell::Cell::default(),
+            conflicts: std::cell::RefCell::default(),
         }
     }
 }

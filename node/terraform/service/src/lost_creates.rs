@@ -7,13 +7,15 @@
 //!
 //! An object that an operator has resolved as tainted has only an id. The plan must show its deletion.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use anneal_planner::StoredInstance;
 use anneal_provider_core::{Seals, shown_id};
-use anneal_terraform::CreatedObject;
+use anneal_terraform::{CreatedObject, is_tainted_by_lost_create};
 use anneal_tf_compile::InstanceRecord;
-use anneal_tf_modules::address::ResourceMode;
+use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
 use anneal_tf_plan::{Providers, State, StateObject, resource_schema};
 use anneal_tf_value::Value;
 use bytes::Bytes;
@@ -62,6 +64,21 @@ pub(crate) fn add(
         Some((address, object))
     });
     state.resources.extend(objects);
+}
+
+/// Returns the addresses of the objects in `state` that [only a lost create](is_only_taint) taints.
+pub(crate) fn tainted(state: &State, stored: &Stored<'_>) -> BTreeSet<InstanceAddress> {
+    let tainted = state.resources.iter().filter(|(_, object)| object.tainted);
+    let addresses = tainted.map(|(address, _)| address);
+    let lost = addresses.filter(|address| stored.instance(address).is_some_and(is_only_taint));
+    lost.cloned().collect()
+}
+
+/// Returns whether a lost create has tainted the instance, and neither an operator nor a plan has
+/// decided about the object since.
+pub(crate) fn is_only_taint(instance: &StoredInstance) -> bool {
+    !(instance.is_tainted || instance.is_still_tainted || instance.is_untainted)
+        && is_tainted_by_lost_create(&instance.private)
 }
 
 /// Returns an object that has the `empty` state of its type, except for its `id`.

@@ -3,14 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_terraform::arn_account;
 use anneal_tf_modules::address::{InstanceAddress, ProviderAddress, ResourceMode};
 use anneal_tf_plan::{
     Action, PlannedChanges, ProviderInstance, ProviderObject, Providers, RefreshRequest,
     StateObject,
 };
-use anneal_tf_syntax::Diagnostic;
-use anneal_tf_value::Value;
 
 use crate::pin::uses_disk;
 
@@ -79,36 +76,6 @@ impl<'a> Suspects<'a> {
     }
 }
 
-/// Returns the provider configurations that have read an object of another account in place of the
-/// stack's own, each with a warning. Accounts often have objects with equal names, so such a provider
-/// does find something.
-pub(crate) fn in_other_accounts(plan: &PlannedChanges) -> BTreeMap<String, Diagnostic> {
-    let mut found = BTreeMap::new();
-    for change in &plan.drift {
-        let Some((stored, read)) = differing_accounts(&change.before, &change.after) else {
-            continue;
-        };
-        let provider = change.provider.to_string();
-        found.entry(provider).or_insert_with(|| {
-            let summary = format!(
-                "{} belongs to account {stored}, but its provider found an object of account {read}",
-                change.address
-            );
-            Diagnostic::warning(summary).with_detail(
-                "This run probably has the credentials of another account. Do not apply this plan \
-                 unless the stack is meant to manage that account's objects.",
-            )
-        });
-    }
-    found
-}
-
-/// Returns the accounts in the ARNs of both objects, if they differ.
-fn differing_accounts<'a>(stored: &'a Value, read: &'a Value) -> Option<(&'a str, &'a str)> {
-    let accounts = arn_account(stored).zip(arn_account(read));
-    accounts.filter(|(stored, read)| stored != read)
-}
-
 /// Local files are missing on any new host, and a `time_rotating` vanishes when it is due.
 fn has_remote_objects(provider: &ProviderAddress) -> bool {
     !(provider.is_builtin() || uses_disk(provider) || &*provider.type_name == "time")
@@ -124,34 +91,5 @@ fn request(address: &InstanceAddress, object: &StateObject) -> RefreshRequest {
             identity: object.identity.clone(),
         },
         provider_meta: None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_another_account_in_both_arns_makes_a_namesake() {
-        let object = |arn: &str| Value::object([("arn", Value::string(arn))]);
-        let stored = object("arn:aws:ssm:eu-west-1:111:parameter/a");
-        for (read, expected) in [
-            ("arn:aws:ssm:eu-west-1:222:parameter/a", true),
-            ("arn:aws:ssm:eu-west-1:111:parameter/renamed", false),
-            ("arn:aws:ssm:eu-west-1::parameter/a", false),
-            ("", false),
-        ] {
-            let other = object(read);
-            assert_eq!(
-                differing_accounts(&stored, &other).is_some(),
-                expected,
-                "{read}"
-            );
-            assert_eq!(
-                differing_accounts(&other, &stored).is_some(),
-                expected,
-                "{read}"
-            );
-        }
     }
 }

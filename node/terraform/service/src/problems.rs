@@ -6,13 +6,13 @@ use anneal_policy::Violation;
 use anneal_proto::v1;
 use anneal_tf_syntax::{Diagnostic, Diagnostics};
 
-pub(crate) const ENCRYPTION_ADVICE: &str = "Anneal encrypts its state with a key of its own. Create one with \
-    `openssl rand -hex 32`, and keep it safe. With local state, set ANNEAL_ENCRYPTION_KEY to the key. \
-    On a cluster, start each member with --encryption-key-file.";
-
 pub(crate) fn missing_key() -> Diagnostic {
-    let summary = "state encryption is enforced, but Anneal has no encryption key";
-    Diagnostic::error(summary).with_detail(ENCRYPTION_ADVICE)
+    let summary = "the configuration asks for state encryption, but Anneal has no encryption key";
+    Diagnostic::error(summary).with_detail(
+        "Anneal encrypts its state with a key of its own. Create one with `openssl rand -hex 32`, \
+         and keep it safe. With local state, set ANNEAL_ENCRYPTION_KEY to the key. On a cluster, \
+         start each member with --encryption-key-file.",
+    )
 }
 
 /// Maximum number of problems in a response. A mistake in a block with `count` repeats for every

@@ -13,6 +13,7 @@ use anneal_tf_syntax::Diagnostic;
 use self::backend::Check;
 
 const OPT_OUT: &str = "To apply without publishing, pass --publish-state=false.";
+const PLAIN_TEXT: &str = "the configuration asks for encryption, and Anneal would write plain text";
 
 /// The stack's destination before and after the plan.
 pub(crate) struct Publishing {
@@ -23,6 +24,10 @@ pub(crate) struct Publishing {
     starts: bool,
     /// The serial number of Terraform's state that the first publication will overwrite.
     overwritten_serial: Option<u64>,
+    /// Whether a new stack was offered a backend, but does not publish there.
+    pub(crate) is_declined: bool,
+    /// Says why this plan has declined the offer.
+    pub(crate) warning: Option<Diagnostic>,
 }
 
 /// Checks the backend for an edit of the state, which keeps the stack's destination.
@@ -30,41 +35,93 @@ pub(crate) fn check_edit(request: &ConfigurationRequest<'_>) -> Result<(), Diagn
     let stored = request
         .stack
         .and_then(|stack| Destination::load(&stack.parameters));
-    stored.map_or(Ok(()), |destination| {
-        Check::new(request, &destination).continued()
-    })
+    let Some(destination) = stored else {
+        return Ok(());
+    };
+    let settings = request.header.configuration.as_ref();
+    if settings.is_some_and(|settings| settings.requires_encryption) {
+        return Err(refusal(PLAIN_TEXT));
+    }
+    Check::new(request, &destination).continued()
+}
+
+fn refusal(reason: &str) -> Diagnostic {
+    Diagnostic::error(format!("cannot publish the state: {reason}")).with_detail(OPT_OUT)
 }
 
 impl Publishing {
+    /// Decides what the request's mode means for its stack. A request that names a backend but no
+    /// mode offers that backend to a new stack. `declined` is the answer of an earlier plan that
+    /// this plan must equal, so that an apply publishes exactly if its plan has said so.
     pub(crate) fn of(
         request: &ConfigurationRequest<'_>,
         settings: &v1::Configuration,
-        has_encryption_block: bool,
+        encrypts_state: bool,
+        declined: Option<bool>,
     ) -> Result<Self, Diagnostic> {
+        let given = settings.publishing.clone().unwrap_or_default();
+        let mode = Mode::try_from(given.mode).map_err(|_| refusal("the mode is unknown"))?;
+        let with_mode = |mode| Self::with_mode(request, settings, mode, encrypts_state);
+        let is_offer =
+            request.stack.is_none() && mode == Mode::Unspecified && !given.backend_json.is_empty();
+        if !is_offer {
+            return with_mode(mode).map_err(refusal);
+        }
+        let decline = |warning| Self {
+            is_declined: true,
+            warning,
+            ..Self::none(None, mode)
+        };
+        match declined {
+            Some(false) => return with_mode(Mode::On).map_err(refusal),
+            Some(true) => return Ok(decline(None)),
+            None => {}
+        }
+        let accepted = with_mode(Mode::On).map_err(str::to_owned).and_then(|it| {
+            let check = |after| Check::new(request, after).vacant();
+            it.after.as_ref().map_or(Ok(()), check)?;
+            Ok(it)
+        });
+        Ok(accepted.unwrap_or_else(|reason| {
+            let summary = format!("the new stack does not publish its state: {reason}");
+            decline(Some(Diagnostic::warning(summary).with_detail(
+                "Other tools will not find this stack's state in the backend. If they need it, \
+                 remove the cause, and apply with --publish-state.",
+            )))
+        }))
+    }
+
+    fn none(before: Option<Destination>, mode: Mode) -> Self {
+        Self {
+            before,
+            after: None,
+            mode,
+            starts: false,
+            overwritten_serial: None,
+            is_declined: false,
+            warning: None,
+        }
+    }
+
+    /// Fails with the reason why the stack cannot publish.
+    fn with_mode(
+        request: &ConfigurationRequest<'_>,
+        settings: &v1::Configuration,
+        mode: Mode,
+        encrypts_state: bool,
+    ) -> Result<Self, &'static str> {
         let before = request
             .stack
             .and_then(|stack| Destination::load(&stack.parameters));
-        let refuse = |reason: &str| {
-            Diagnostic::error(format!("cannot publish the state: {reason}")).with_detail(OPT_OUT)
-        };
-        let given = settings.publishing.clone().unwrap_or_default();
-        let mode = Mode::try_from(given.mode).map_err(|_| refuse("the mode is unknown"))?;
         let has_no_stack =
             settings.destroy && request.stack.is_none() && request.terraform_state.is_none();
         if mode == Mode::Off || has_no_stack || (mode == Mode::Unspecified && before.is_none()) {
-            return Ok(Self {
-                before,
-                after: None,
-                mode,
-                starts: false,
-                overwritten_serial: None,
-            });
+            return Ok(Self::none(before, mode));
         }
-        if has_encryption_block {
-            return Err(refuse(
-                "the configuration has an `encryption` block, and Anneal would write plain text",
-            ));
+        if encrypts_state {
+            return Err(PLAIN_TEXT);
         }
+        let given = settings.publishing.clone().unwrap_or_default();
         let kept = before
             .clone()
             .filter(|before| before.name == settings.backend);
@@ -76,9 +133,7 @@ impl Publishing {
         if !decoded.is_ok_and(|backend| Backend::is_supported(&backend.kind))
             || settings.backend.is_empty()
         {
-            return Err(refuse(
-                "the request names no backend of the types s3, gcs, azurerm or http",
-            ));
+            return Err("the request names no backend of the types s3, gcs, azurerm or http");
         }
         let kept = kept.filter(|_| mode != Mode::Resume && request.initial_state().is_none());
         let starts = kept.is_none();
@@ -92,11 +147,9 @@ impl Publishing {
             },
         };
         Ok(Self {
-            before,
             after: Some(after),
-            mode,
             starts,
-            overwritten_serial: None,
+            ..Self::none(before, mode)
         })
     }
 
@@ -121,29 +174,10 @@ impl Publishing {
     }
 
     /// Tells the user that publishing does not outlive a stack.
-    pub(crate) fn lifetime_note(
-        &self,
-        request: &ConfigurationRequest<'_>,
-        settings: &v1::Configuration,
-    ) -> Option<String> {
+    pub(crate) fn lifetime_note(&self, settings: &v1::Configuration) -> Option<String> {
         let name = &settings.backend;
-        if self.after.is_some() {
-            return settings.destroys_stack().then(|| {
-                format!(
-                    "publishing ends with the stack, and leaves an empty state in {name}.\nTo \
-                     publish again, pass --publish-state to the next apply."
-                )
-            });
-        }
-        let is_supported =
-            (name.split_once(':')).is_some_and(|(kind, _)| Backend::is_supported(kind));
-        let is_new =
-            request.stack.is_none() && request.terraform_state.is_none() && !settings.destroy;
-        (is_supported && is_new && self.mode == Mode::Unspecified).then(|| {
-            format!(
-                "the new stack does not publish its state to {name}.\nIf other tools read that \
-                 backend, pass --publish-state."
-            )
+        (self.after.is_some() && settings.destroys_stack()).then(|| {
+            format!("publishing ends with the stack, and leaves an empty state in {name}.")
         })
     }
 

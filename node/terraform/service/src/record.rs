@@ -65,12 +65,18 @@ pub(crate) struct RunRecord {
     /// The digest of Terraform's state that the stack's first publication will overwrite.
     #[prost(string, optional, tag = "40")]
     pub(crate) overwritten: Option<String>,
+    /// Whether a new stack was offered a backend, but does not publish there.
+    #[prost(bool, tag = "43")]
+    pub(crate) declines_publishing: bool,
     /// The digest of the files that the preview's programs wrote. Empty if there are none.
     #[prost(string, tag = "41")]
     pub(crate) written_files: String,
     /// The files that the preview's data sources wrote, unless they stay on the host that planned.
     #[prost(message, repeated, tag = "42")]
     pub(crate) preview_files: Vec<RecordedFile>,
+    /// Whether the preview had `apply` tokens.
+    #[prost(bool, tag = "70")]
+    pub(crate) has_apply_role: bool,
 }
 
 impl Record {
@@ -124,6 +130,9 @@ impl Record {
             seed: reviewed.map_or_else(rand::random, Self::seed).to_vec(),
             trusts_observations: reviewed.map_or(trusts, |it| it.run.trusts_observations),
             is_directory_lost,
+            has_apply_role: (request.sandbox.run_credentials())
+                .and_then(|run| run.issued.as_ref())
+                .is_some_and(|issued| issued.is_for_changes),
             ..RunRecord::default()
         };
         let mut plan = anneal_plan_summary::Record::new(base(request));
@@ -370,6 +379,7 @@ pub(crate) fn digest_inputs(
         accept_changes: false,
         is_auto_approved: false,
         is_part_of_apply: false,
+        has_derived_name: false,
         executables: Vec::new(),
         file_metadata: Vec::new(),
         variables: Vec::new(),
@@ -378,6 +388,7 @@ pub(crate) fn digest_inputs(
         requires_encryption: false,
         lock_timeout_ms: 0,
         inputs: None,
+        caller_inputs: Vec::new(),
         ..it
     });
     // Any checkout that has the stack's identity and the same sources may apply the plan.

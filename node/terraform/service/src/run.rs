@@ -10,6 +10,7 @@ mod generation;
 mod import;
 mod incremental;
 mod late;
+mod plan_role;
 mod planned_outputs;
 mod push;
 mod recording;
@@ -63,7 +64,7 @@ use crate::remote_state::{FileSecrets, SourceStacks};
 use crate::state_file::{self, ImportedState};
 use crate::stored::{self, Stored};
 use crate::{
-    actions, archives, deposed, document, load, lost_creates, missing_objects, namespace, outputs,
+    actions, archives, deposed, document, load, lost_creates, namespace, other_accounts, outputs,
     pin, relocation, resources, shared_objects, state_import, tokens, type_changes,
     unfinished_imports, unfinished_updates,
 };
@@ -87,6 +88,8 @@ pub(crate) struct Run<'a> {
     pub(crate) import: Option<(InstanceAddress, String)>,
     /// Set after planning, if a data source has read one of the request's planned sources.
     pub(crate) reads_planned_outputs: Cell<bool>,
+    /// The conflicts that planning has found. They are not masked, and so must quote no value.
+    pub(crate) conflicts: RefCell<Vec<anneal_proto::conflict::Conflict>>,
 }
 
 /// State shared by the steps of a plan, once the configuration is loaded and its provider plugins
@@ -127,6 +130,8 @@ impl Run<'_> {
         match result {
             Ok(Attempt::Complete(mut plan)) => {
                 plan.summary.warnings = to_problems(&diagnostics);
+                let conflicts = self.conflicts.take().into_iter();
+                (plan.summary.warnings).extend(conflicts.map(v1::Problem::from));
                 Ok(Attempt::Complete(plan))
             }
             Ok(incomplete) => Ok(incomplete),
@@ -160,15 +165,18 @@ impl Run<'_> {
         let host = self.host(record.run.time);
         let loaded = load::load(root, &self.files, self.configuration, &host, diagnostics);
         let loaded = loaded.ok_or_else(Diagnostics::new)?;
-        diagnostics.extend(self.check_encryption(&loaded.config)?);
+        self.check_encryption(&loaded.config)?;
         let lock_file = read_lock_file(&self.files, root).ok();
         record.plan.inputs = record::digest_inputs(self.request, &loaded, lock_file.as_deref());
         if let Some(expected) = expected {
             let checked = record.plan.check_inputs(&expected.plan);
             checked.map_err(SubmitError::from)?;
         }
-        let encrypts = loaded.config.root().module.encryption.is_some();
-        let mut publishing = Publishing::of(self.request, self.configuration, encrypts)?;
+        let encrypts = self.encrypts_state(&loaded.config);
+        let declined = earlier.map(|it| it.run.declines_publishing);
+        let mut publishing = Publishing::of(self.request, self.configuration, encrypts, declined)?;
+        record.run.declines_publishing = publishing.is_declined;
+        diagnostics.extend(publishing.warning.take());
         let ephemeral = late::ephemeral_variables(&loaded);
         record.set_ephemeral_variables(&ephemeral, reviewed)?;
 
@@ -214,6 +222,7 @@ impl Run<'_> {
             home: (self.request.sandbox.run_credentials())
                 .and_then(|run| run.home.to_str().zip(run.shown_home.to_str())),
             reviewed: earlier.map_or(progress, |it| &it.run.data_sources),
+            substitutes: None,
             results: RefCell::default(),
             needs_second_read: Cell::default(),
         };
@@ -232,6 +241,7 @@ impl Run<'_> {
         let is_push = self.configuration.pushes_state();
         let mut options = self.options(&session, &record)?;
         options.variables = loaded.inputs;
+        options.lost_creates = lost_creates::tainted(&state, stored);
         options.stored_providers = stored.undeclared_providers(&state, context);
         if !(is_push || options.refresh_only) {
             let has_plugin = |provider: &ProviderAddress| session.programs.contains_key(provider);
@@ -266,6 +276,7 @@ impl Run<'_> {
         }
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
         tokens::check_stores(&plan)?;
+        other_accounts::check(&plan, imported.is_some())?;
         if self.import.is_none() && !is_push {
             diagnostics.extend(unfinished_updates::keep(&mut plan, stored, &state));
         }
@@ -303,10 +314,9 @@ impl Run<'_> {
         diagnostics.extend(abandoned.iter().cloned().map(Diagnostic::warning));
         diagnostics.extend(shared_objects::spare(&mut plan, self.configuration.destroy));
         diagnostics.extend(type_changes::warn(&plan));
-        diagnostics.extend(missing_objects::in_other_accounts(&plan).into_values());
         if self.directory.copies().is_some() {
             diagnostics.extend(pin::warn_about_programs(&loaded.config, &plan));
-            diagnostics.extend(self.directory.warn_about_leftovers());
+            diagnostics.extend(self.check_orphans(&loaded.config, &plan)?);
         }
         if let Some(upload) = &self.directory.view
             && !(self.configuration.destroy || plan.is_refresh_only || self.import.is_some())
@@ -319,6 +329,14 @@ impl Run<'_> {
         file_secrets.add_program_results(&plan, self.request.sandbox);
         record.run.files = host.digests();
         let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
+        let repetition = plan_role::Repetition {
+            session: &session,
+            recorder: &recorder,
+            options: &options,
+            state: &state,
+            record: &record,
+        };
+        diagnostics.extend(self.check_plan_role(&repetition, &plan, changes.as_ref())?);
         let late = (changes.as_mut())
             .and_then(|it| self.store_late(&session, &plan, &record, &ephemeral, it));
         let sources_note = changes.as_mut().and_then(|changes| {
@@ -415,7 +433,7 @@ impl Run<'_> {
             notes.extend(gone.map(|(id, name)| deposed::gone_note(&plan, id, &name)));
             notes.extend(sources_note.clone());
             notes.extend(publishing.note());
-            notes.extend(publishing.lifetime_note(self.request, self.configuration));
+            notes.extend(publishing.lifetime_note(self.configuration));
             let observed_ms = self.request.stack.and_then(|it| it.observed_ms);
             let observed_ms = observed_ms.filter(|_| record.run.trusts_observations);
             notes.extend(

@@ -443,6 +443,7 @@ pub(crate) async fn change(member: &Member, name: &str, change: Change) {
         base: None,
         by: None,
         credentials: None,
+        authorship: anneal_changes::submitter::Authorship::Inherited,
     };
     submitter(member).change(&request, change).await.unwrap();
 }

@@ -45,11 +45,12 @@ async fn unlisted_replacement_is_held_until_a_plan_lists_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn plan_lists_and_releases_a_replacement_held_by_drift_repair() {
-    let resources = json!({
+    let mut resources = json!({
         "port": object(json!({})),
         "server": object(json!({"zone": id_of("port")})),
         "volume": object(json!({"zone": id_of("server")})),
     });
+    resources["port"]["drift"] = "heal".into();
     let fixture = Fixture::with(&resources).await;
     fixture.cloud.vanish("port");
     assert_eq!(fixture.check_until_held().await, 1);
@@ -64,9 +65,6 @@ async fn plan_releases_the_brake_on_objects_that_vanished_together() {
     let fixture = Fixture::with(&resources).await;
     for is_logged in [true, false] {
         fixture.cloud.state().objects.clear();
-        // Once too many objects have vanished, Anneal stops recreating them and waits for approval.
-        // The drift check may recreate a few of the 6 objects before it stops, so count how many
-        // are still missing.
         let missing = if is_logged {
             fixture.check_until_held().await
         } else {

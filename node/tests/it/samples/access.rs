@@ -1,13 +1,13 @@
-//! Sample commands and rows for access tokens and revoked certificates.
+//! Sample commands and rows for access tokens, revoked certificates and limited authors.
 
 use anneal_statemachine::{
-    access::{Grant, Revocation, Role, Token},
-    command::CommandKind,
+    access::{Cutoff, Grant, Revocation, Role, Token},
+    command::{Change, CommandKind, Difference, StackOptions},
     outcome::Rejection,
     row::{RowKey, RowValue},
 };
 
-use super::{digest, request};
+use super::{commands::change, digest, request};
 
 fn token() -> Token {
     let grant = |role, namespace: Option<&str>| Grant {
@@ -61,7 +61,24 @@ fn certificate() -> Revocation {
 pub(crate) fn commands() -> Vec<(&'static str, CommandKind)> {
     let request = request();
     let create = |token| CommandKind::CreateToken { request, token };
+    let cut_off = |cutoff: Cutoff| CommandKind::RevokeCertificate {
+        request,
+        certificate: cutoff.revocation(1_700_000_000_000, "earlier".into(), None),
+    };
+    let difference = Difference {
+        options: Some(StackOptions {
+            has_limited_author: true,
+            ..StackOptions::default()
+        }),
+        ..Difference::default()
+    };
     vec![
+        ("cut_off_all_certificates", cut_off(Cutoff::All)),
+        ("cut_off_client_certificates", cut_off(Cutoff::Clients)),
+        (
+            "create_by_limited_author",
+            CommandKind::ChangeStack(change(Change::Create { difference })),
+        ),
         ("create_token", create(token())),
         ("create_planner_token", create(planner_token())),
         ("create_token_that_lasts", create(non_expiring_token())),

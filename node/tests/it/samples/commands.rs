@@ -27,6 +27,7 @@ pub(crate) fn all() -> Vec<Sample<Command>> {
         .chain(super::templates::commands())
         .chain(super::hosts::commands())
         .chain(super::lost_creates::commands())
+        .chain(super::chosen_heal::commands())
         .chain(super::call_states::commands())
         .chain(super::check_pauses::commands())
         .chain(super::last_apply::commands())

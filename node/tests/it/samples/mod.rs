@@ -4,6 +4,7 @@
 mod access;
 mod call_states;
 mod check_pauses;
+mod chosen_heal;
 pub(crate) mod commands;
 mod consent;
 mod edges;
@@ -122,6 +123,7 @@ pub(crate) fn settings() -> Settings {
         items_per_entry: 10,
         tells_per_entry: 11,
         heat_reports_drift: false,
+        heat_recreates_missing: false,
     }
 }
 

@@ -161,7 +161,10 @@ impl CommandProvider {
         // If `update` fails, the object has not been adopted. `LeftBehind` would tell the engine to
         // delete the object as a partial create, so report that nothing was done instead.
         let changed = changed.map_err(|failure| match failure.verdict {
-            FailureEffect::LeftBehind(_) => Failure::nothing_done(failure.class, failure.message),
+            FailureEffect::LeftBehind(_) => Failure {
+                verdict: FailureEffect::NothingDone,
+                ..failure
+            },
             _ => failure,
         })?;
         record_owner(ctx, &spec, &id);
@@ -210,8 +213,8 @@ impl CommandProvider {
         if before != Before::Absent {
             RECORDS.remove(ctx);
         }
-        if spec.delete.is_none() {
-            return failure;
+        if spec.delete.is_none() || spec.idempotent {
+            return spec.unless_idempotent(failure);
         }
         // A `delete` command shows that `create` makes an object, which a retry could duplicate.
         let message = format!(
@@ -318,7 +321,9 @@ impl CommandProvider {
                 ..applied.clone()
             };
             let unfinished = unfinished.to_object(physical_id, before);
-            return Err(command_failure("update", spec, &ended, Some(unfinished)));
+            let failure = command_failure("update", spec, &ended, Some(unfinished));
+            // `read` only shows that the object exists, and not how far `update` has got.
+            return Err(spec.unless_idempotent(failure));
         }
         let mut attributes = before;
         attributes.extend(attributes_of(&ended));
@@ -370,12 +375,11 @@ impl CommandProvider {
         }
         // Many `delete` commands fail if the object is already gone. Treat the failure as success
         // if `read` confirms the absence.
-        if spec.effective_read().is_some()
-            && matches!(
-                self.run_read(ctx, &spec, prior).await,
-                Ok(ReadOutcome::Absent)
-            )
-        {
+        let found = match spec.effective_read() {
+            Some(_) => self.run_read(ctx, &spec, prior).await.ok(),
+            None => None,
+        };
+        if matches!(found, Some(ReadOutcome::Absent)) {
             release_ownership(ctx, &spec, prior.physical_id);
             RECORDS.remove(ctx);
             ctx.remark(&format!(
@@ -394,7 +398,11 @@ impl CommandProvider {
         } else {
             failure.message
         };
-        Err(Failure::left_behind(failure.class, object, message))
+        let failure = Failure::left_behind(failure.class, object, message);
+        if matches!(found, Some(ReadOutcome::Exists(_))) {
+            return Err(failure);
+        }
+        Err(spec.unless_idempotent(failure))
     }
 
     /// Runs the `applied` delete, its edited form, or both.

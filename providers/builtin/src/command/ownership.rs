@@ -17,7 +17,7 @@ use super::actions::physical_id_of;
 use super::spec::CommandSpec;
 use super::{CommandProvider, FAILURE_MARKERS, RECORDS};
 use anneal_provider_core::call::CallContext;
-use anneal_provider_core::failure::{Failure, FailureClass};
+use anneal_provider_core::failure::{Failure, FailureClass, FailureEffect};
 use anneal_provider_core::guard::CommandExit;
 use anneal_provider_core::host_lock::HostLock;
 use anneal_provider_core::read_values::{digest, to_private};
@@ -64,7 +64,7 @@ pub(super) enum CreateCheck {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Before {
     Absent,
-    /// The resource has no `read`, or `read` failed.
+    /// The resource has no `read`, or a `read` that works only after `create`.
     Unknown,
     /// An earlier instance of the resource, which had no `delete` command, left the object.
     Present,
@@ -77,16 +77,14 @@ pub(super) enum ObjectOwnership {
     Unknown,
 }
 
-/// Lets `create` run although `read` has failed, because some `read` commands work only after
-/// `create`. Warns unless `read` visibly depends on the output of `create`.
-fn unchecked(ctx: &CallContext, spec: &CommandSpec, failure: &Failure) -> CreateCheck {
-    if !spec.read_uses_output() {
-        ctx.remark(&format!(
-            "warning: `create` ran although `read` could not tell whether the object exists: {}",
-            failure.message
-        ));
-    }
-    CreateCheck::Run(Before::Unknown)
+/// Converts the `failure` of the `read` that precedes `create`. The result is retried, which repeats
+/// only the `read`.
+pub(super) fn unknown_existence(failure: Failure) -> Failure {
+    let message = format!(
+        "{failure}\n`create` was not run, because the object may exist. If `read` works only after \
+         `create`, set `read_needs_create: true`"
+    );
+    Failure::nothing_done(FailureClass::Transient, message)
 }
 
 impl CommandProvider {
@@ -102,11 +100,22 @@ impl CommandProvider {
         let printed = match self.run_read(ctx, spec, Prior::default()).await {
             Ok(ReadOutcome::Absent) => return Ok(CreateCheck::Run(Before::Absent)),
             Ok(ReadOutcome::Exists(printed)) => printed,
-            Ok(ReadOutcome::Inconclusive(failure)) => return Ok(unchecked(ctx, spec, &failure)),
-            Err(failure) if failure.class == FailureClass::Permanent => {
-                return Ok(unchecked(ctx, spec, &failure));
+            Err(failure) if failure.class != FailureClass::Permanent => {
+                return Err(Failure::nothing_done(failure.class, failure.message));
             }
-            Err(failure) => return Err(Failure::nothing_done(failure.class, failure.message)),
+            // `read` has reported no object. Only the record of an earlier attempt, which had other
+            // credentials, casts doubt on that, and no retry would remove the doubt.
+            Ok(ReadOutcome::Inconclusive(failure))
+                if failure.verdict == FailureEffect::CannotTell =>
+            {
+                return Ok(CreateCheck::Run(Before::Unknown));
+            }
+            Ok(ReadOutcome::Inconclusive(_)) | Err(_) if spec.reads_only_after_create() => {
+                return Ok(CreateCheck::Run(Before::Unknown));
+            }
+            Ok(ReadOutcome::Inconclusive(failure)) | Err(failure) => {
+                return Err(unknown_existence(failure));
+            }
         };
         let id = physical_id_of(&printed).unwrap_or_else(|| ctx.idempotency_key.clone());
         let attempt = RECORDS.load::<CommandSpec>(ctx)?;
@@ -168,7 +177,8 @@ pub(super) fn found_after_failed_create(
     }
     if spec.delete.is_none() || before == Before::Present {
         RECORDS.remove(ctx);
-        return failure;
+        // The object does not show how far `create` has got.
+        return spec.unless_idempotent(failure);
     }
     // A cluster that loses this result probes instead of tainting. Such a probe must not take the
     // object for a finished one.

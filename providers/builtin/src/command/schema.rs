@@ -50,6 +50,19 @@ pub(super) fn schema() -> TypeSchema {
         )
         .default(false),
         PropertySchema::new(
+            "read_needs_create",
+            &[Kind::Boolean],
+            "Run `create` even if `read` fails first, because `read` works only afterwards. \
+             `create` can then overwrite an existing object.",
+        ),
+        PropertySchema::new(
+            "idempotent",
+            &[Kind::Boolean],
+            "Retry any failed command, because all are safe to repeat. By default, a failed \
+             command runs again only if `read` shows that it missed its goal, or at the next \
+             apply.",
+        ),
+        PropertySchema::new(
             "environment",
             &[Kind::Map],
             "Environment variables for all commands.",

@@ -33,6 +33,12 @@ pub(super) struct CommandSpec {
     pub(super) timeout: Duration,
     #[serde(default)]
     pub(super) adopt: bool,
+    /// Whether the author has declared that `read` fails until `create` has run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) read_needs_create: bool,
+    /// Whether the author has declared that every command is safe to repeat after a failure.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) idempotent: bool,
     /// Digests of the last applied properties. `None` if the object may not match them, for example
     /// after a failed update.
     pub(super) made_of: Option<PropertyDigests>,
@@ -83,6 +89,8 @@ impl CommandSpec {
             working_directory: optional_text(properties, "working_directory")?.map(PathBuf::from),
             timeout: optional_seconds(properties, "timeout_seconds")?.unwrap_or(DEFAULT_TIMEOUT),
             adopt: boolean(properties, "adopt", false)?,
+            read_needs_create: boolean(properties, "read_needs_create", false)?,
+            idempotent: boolean(properties, "idempotent", false)?,
             made_of: Some(PropertyDigests::of(properties)),
             ours: None,
             identity: sandbox.identity(),
@@ -118,15 +126,20 @@ impl CommandSpec {
     }
 
     /// Returns whether `read` needs the output of `create`, and so misses the object of a create
-    /// that did not finish. Without `delete`, a create must be safe to repeat anyway.
+    /// that did not finish. That does not matter if `create` is safe to repeat.
     pub(super) fn reads_only_by_id(&self) -> bool {
-        self.delete.is_some()
+        !self.idempotent
             && self.read_uses_output()
             && !(self.read_uses("ANNEAL_INSTANCE_ID") || self.read_uses("ANNEAL_IDEMPOTENCY_KEY"))
     }
 
+    /// Returns whether a failure of `read` is expected as long as the object does not exist.
+    pub(super) fn reads_only_after_create(&self) -> bool {
+        self.read_needs_create || self.read_uses_output()
+    }
+
     /// Returns whether `read` mentions a value that `create` prints.
-    pub(super) fn read_uses_output(&self) -> bool {
+    fn read_uses_output(&self) -> bool {
         self.read_uses("ANNEAL_PHYSICAL_ID") || self.read_uses("ANNEAL_ATTRIBUTES")
     }
 

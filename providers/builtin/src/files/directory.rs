@@ -47,6 +47,8 @@ pub struct Directory {
 impl FsObject for Directory {
     const NOUN: &'static str = "directory";
     const DEFAULT_MODE: u32 = 0o755;
+    const MODE_DESCRIPTION: &'static str =
+        "The permissions, in octal notation. If omitted, a more private directory stays so.";
     const CONFLICT_HINT: &'static str =
         "; set `adopt: true` to adopt the directory and its contents";
     const RECREATE_ON_CHANGE: bool = false;

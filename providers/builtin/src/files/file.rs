@@ -61,6 +61,8 @@ fn content(properties: &Values) -> Result<Vec<u8>, Failure> {
 impl FsObject for File {
     const NOUN: &'static str = "file";
     const DEFAULT_MODE: u32 = 0o644;
+    const MODE_DESCRIPTION: &'static str = "The permissions, in octal notation. If omitted, new \
+        secret content gets 0600, and a more private file stays so.";
     const CONFLICT_HINT: &'static str = "; set `overwrite: true` to replace the file";
     const RECREATE_ON_CHANGE: bool = true;
 
@@ -132,6 +134,11 @@ impl FsObject for File {
         comparison.property("overwrite", OnChange::InPlace, || {
             Ok(boolean(properties, "overwrite", false)? != self.overwrite)
         })
+    }
+
+    fn has_new_secret(&self, ctx: &CallContext, previous: Option<&Self>) -> bool {
+        previous.is_none_or(|previous| previous.digest != self.digest)
+            && (ctx.progress.as_ref()).is_some_and(|progress| progress.has_secret("content"))
     }
 
     fn create_at(&self, at: &Path) -> io::Result<fs::File> {

@@ -6,6 +6,7 @@
 use std::fs;
 use std::io;
 use std::marker::PhantomData;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
@@ -15,12 +16,13 @@ use super::accept::current_properties;
 use super::accounts::Accounts;
 use super::fs_util::{
     absolute, absolute_for, as_id, conflict, error_before_effect, error_with_unknown_outcome,
-    expired_error, is_not_found, mount_point_error, parent, run_blocking, sync_parent,
+    expired_error, is_not_found, mount_point_error, parent, run_blocking, symlink_metadata,
+    sync_parent,
 };
 use super::inspect::{OpenedObject, PathEntry, inspect_path};
 use super::install::{clear_record, install_object, recorded_path};
 use super::mount::is_mount_point;
-use super::object::{FsObject, Placement};
+use super::object::{FsObject, OWNER, Placement};
 use super::occupant::occupant_at;
 use super::read;
 use super::tag::{OwnershipTags, TagOwner};
@@ -31,7 +33,7 @@ use anneal_provider_core::identity::{Occupant, OccupantRequest};
 use anneal_provider_core::ignore::{AcceptRequest, Accepted};
 use anneal_provider_core::path::PropertyPath;
 use anneal_provider_core::provider::Provider;
-use anneal_provider_core::read_values::{from_private, mode, text, to_private};
+use anneal_provider_core::read_values::{from_private, given, mode, text, to_private};
 use anneal_provider_core::request::{
     Applied, ApplyRequest, ImportRequest, LookUpRequest, ObjectState, Observed, PlanRequest,
     PlanResponse, Prior, ReadRequest, Values,
@@ -58,9 +60,8 @@ impl<T: FsObject> Default for NamedProvider<T> {
         )
         .required()
         .on_change(OnChange::Replace);
-        let mode =
-            PropertySchema::new("mode", &[Kind::Mode], "The permissions, in octal notation.")
-                .default(format!("{:04o}", T::DEFAULT_MODE));
+        let mode = PropertySchema::new("mode", &[Kind::Mode], T::MODE_DESCRIPTION)
+            .default(format!("{:04o}", T::DEFAULT_MODE));
         let common = [path, mode].into_iter().chain(Accounts::schema());
         schema.properties = common.chain(schema.properties).collect();
         schema.scope = Scope::HostBound;
@@ -94,6 +95,36 @@ fn parse_for_call<T: FsObject>(
     parse_with_resolver(properties, previous, |path| absolute_for(ctx, path))
 }
 
+/// Like [`parse_for_call`], for a call that writes the object. A secret that an object already has
+/// keeps its mode, because its readers may depend on that.
+fn parse_for_write<T: FsObject>(
+    ctx: &CallContext,
+    properties: &Values,
+    previous: Option<&T>,
+) -> Result<T, Failure> {
+    let mut wanted = parse_for_call(ctx, properties, previous)?;
+    if wanted.has_new_secret(ctx, previous) {
+        wanted.placement_mut().limit_default_mode(OWNER);
+    }
+    Ok(wanted)
+}
+
+/// Returns the declared mode, or else as much of the default as `previous` has granted.
+fn wanted_mode<T: FsObject>(properties: &Values, previous: Option<&T>) -> Result<u32, Failure> {
+    let limit = previous.map_or(u32::MAX, |previous| previous.placement().mode | OWNER);
+    mode(properties, "mode", T::DEFAULT_MODE & limit)
+}
+
+/// Keeps a default mode from opening up the object that is at the path now.
+fn keep_private<T: FsObject>(wanted: &mut T) {
+    // A link or a pipe in the object's place says nothing about the object.
+    if let Ok(existing) = symlink_metadata(&wanted.placement().path)
+        && (existing.is_file() || existing.is_dir())
+    {
+        wanted.placement_mut().limit_default_mode(existing.mode());
+    }
+}
+
 fn parse_with_resolver<T: FsObject>(
     properties: &Values,
     previous: Option<&T>,
@@ -109,7 +140,8 @@ fn parse_with_resolver<T: FsObject>(
             None => absolute(&path_as_given)?,
         },
         path_as_given,
-        mode: mode(properties, "mode", T::DEFAULT_MODE)?,
+        mode: wanted_mode(properties, previous)?,
+        is_mode_default: given(properties, "mode").is_none(),
         accounts: Accounts::parse(properties)?,
         object: previous.and_then(|previous| previous.placement().object),
     };
@@ -133,7 +165,7 @@ fn plan_change<T: FsObject>(request: PlanRequest<'_>) -> Result<PlanResponse, Fa
         })?;
         previous.compare(properties, &mut comparison)?;
         comparison.property("mode", OnChange::InPlace, || {
-            Ok(mode(properties, "mode", T::DEFAULT_MODE)? != place.mode)
+            Ok(wanted_mode(properties, Some(&previous))? != place.mode)
         })?;
         place.accounts.compare(properties, &mut comparison)?;
     }
@@ -171,14 +203,14 @@ impl<T: FsObject> Provider for NamedProvider<T> {
         let call = ctx.clone();
         match request {
             ApplyRequest::Create { properties, .. } => {
-                let wanted = parse_for_call::<T>(ctx, properties, None)?;
+                let wanted = parse_for_write::<T>(ctx, properties, None)?;
                 run_blocking(move || create(&call, wanted)).await
             }
             ApplyRequest::Update {
                 prior, properties, ..
             } => {
                 let previous = from_private::<T>(prior.private);
-                let wanted = parse_for_call::<T>(ctx, properties, previous.as_ref())?;
+                let wanted = parse_for_write::<T>(ctx, properties, previous.as_ref())?;
                 if path_changed(prior, previous.as_ref(), &wanted) {
                     return Ok(Applied::NeedsReplace {
                         because: vec![PropertyPath::property("path")],
@@ -386,6 +418,7 @@ pub(super) fn owner_at(ctx: &CallContext, path: &Path) -> Result<Option<TagOwner
 
 fn create<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Failure> {
     let path = &wanted.placement().path.clone();
+    keep_private(&mut wanted);
     match owner_at(ctx, path)? {
         // The path already has this instance's ownership tag, so an earlier attempt created the
         // object. Update that object instead.
@@ -437,6 +470,7 @@ fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Fail
         None | Some(TagOwner::Other(_)) => return Ok(Applied::Gone),
         Some(owner) => owner,
     };
+    keep_private(&mut wanted);
     match open_if_content_matches(path, &wanted)?.filter(|_| owner == TagOwner::Ours) {
         Some(existing) => {
             apply_metadata(ctx, &wanted, &owner, &existing)?;
@@ -584,6 +618,7 @@ fn import<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<ObjectState, 
         .set(&existing.handle, path, &ctx.instance_id)
         .map_err(|error| error_before_effect("cannot set the ownership tag on", path, &error))?;
     wanted.placement_mut().object = Some(existing.identity);
+    wanted.placement_mut().limit_default_mode(existing.mode);
     let mut object = to_object_state(&wanted);
     wanted
         .diff_content(&mut existing, &mut object)

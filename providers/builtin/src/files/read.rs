@@ -111,13 +111,17 @@ fn compare<T: FsObject>(
     if *owner == TagOwner::Ours {
         record_identity(&mut wanted, &opened);
     }
+    let is_hidden_by_mount = *owner == TagOwner::Untagged && !T::RECREATE_ON_CHANGE;
+    if !is_hidden_by_mount {
+        wanted.placement_mut().limit_default_mode(opened.mode);
+    }
     let mut object = to_object_state(&wanted);
     let content_difference = wanted
         .diff_content(&mut opened, &mut object)
         .map_err(failed)?;
     let mut differences: Vec<_> = content_difference.into_iter().collect();
     let octal = |mode: u32| Value::from(format!("{mode:04o}"));
-    if *owner == TagOwner::Untagged && !T::RECREATE_ON_CHANGE {
+    if is_hidden_by_mount {
         // An untagged directory gets this far only if it is a mount point. The mode and tag that
         // were read then belong to the mounted file system, not to the managed directory, so skip
         // comparing them.

@@ -196,7 +196,8 @@ impl HttpProvider {
             let request = spec.clearing_removed_fields(action, previous.as_ref());
             let response = self
                 .send_write(ctx, &spec, &request, Some(&id), is_unchanged)
-                .await?;
+                .await
+                .map_err(|failure| spec.unless_repeatable(action, failure))?;
             return match () {
                 () if response.is_not_found() => {
                     self.confirm_missing(ctx, &spec, &id).await?;
@@ -205,11 +206,12 @@ impl HttpProvider {
                 () if !action.expects(response.status) => {
                     let is_clearing =
                         request.body.is_some() && request.body.as_ref() != spec.desired();
-                    Err(response.failure(if is_clearing {
+                    let operation = if is_clearing {
                         CLEARING_UPDATE
                     } else {
                         "update"
-                    }))
+                    };
+                    Err(spec.unless_repeatable(action, response.failure(operation)))
                 }
                 () => {
                     let mut attributes = prior.attributes.cloned().unwrap_or_default();
@@ -289,7 +291,8 @@ impl HttpProvider {
         };
         let response = self
             .send_write(ctx, &spec, action, prior.physical_id, note_object)
-            .await?;
+            .await
+            .map_err(|failure| spec.unless_repeatable(action, failure))?;
         if let Some(object) = remains {
             self.confirm_soft_delete(ctx, &spec, &id, prior, &object)
                 .await
@@ -324,7 +327,7 @@ impl HttpProvider {
             }
             Ok(Applied::Deleted)
         } else {
-            Err(response.failure("delete"))
+            Err(spec.unless_repeatable(action, response.failure("delete")))
         }
     }
 }

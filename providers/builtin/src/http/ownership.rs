@@ -7,9 +7,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::HttpProvider;
 use super::fields::{check_tags, differences, present_fields};
 use super::spec::{HttpSpec, Placeholders, RequestSpec};
+use super::{HttpProvider, without_effect};
 use crate::instance_record::InstanceRecords;
 use anneal_provider_core::call::CallContext;
 use anneal_provider_core::failure::{Failure, FailureClass, FailureEffect};
@@ -17,6 +17,9 @@ use anneal_provider_core::request::{Applied, Values};
 
 /// Stores a `PendingCreate` per instance on the host until the outcome of the create is known.
 const RECORDS: InstanceRecords = InstanceRecords { kind: "http" };
+
+/// The statuses with which a server says that a URL does not support a method.
+const UNSUPPORTED_METHOD: [u16; 2] = [405, 501];
 
 /// Saved on the host before a create request is sent. If the response is lost, this data is needed
 /// to find the new object or to resend the request.
@@ -189,10 +192,13 @@ impl HttpProvider {
         let Some(finder) = finder.filter(|finder| !finder.by_tag && !spec.adopt) else {
             return Ok(None);
         };
-        let mut found = match self.search(ctx, spec, &finder).await {
-            Ok(found) => found,
-            // The search for existing objects failed permanently, so retrying is pointless. Let the
-            // create proceed without this check.
+        let mut found = match self.search_before_create(ctx, spec, &finder).await {
+            Ok(Some(found)) => found,
+            Ok(None) => return Ok(None),
+            Err(failure) if failure.class == FailureClass::Aborted => return Err(failure),
+            Err(_) if spec.read_needs_create && !finder.lists => return Ok(None),
+            Err(failure) if !finder.lists => return Err(unknown_existence(failure)),
+            // No result of `find` stops a create. Without the list, a lost create needs an operator.
             Err(failure) if failure.class == FailureClass::Permanent => return Ok(None),
             Err(failure) => return Err(failure),
         };
@@ -205,6 +211,39 @@ impl HttpProvider {
         let pending = PendingCreate { ids, ..pending };
         RECORDS.save(ctx, &pending).map(|()| None)
     }
+
+    /// Returns the objects that exist before a create. Returns `None` if the template declares no
+    /// request for the URL, and the server says that the URL can never be read.
+    async fn search_before_create(
+        &self,
+        ctx: &CallContext,
+        spec: &HttpSpec,
+        finder: &Finder,
+    ) -> Result<Option<Vec<Candidate>>, Failure> {
+        if finder.lists || spec.read.as_ref() == Some(&finder.action) {
+            return self.search(ctx, spec, finder).await.map(Some);
+        }
+        let sent = self.send(ctx, spec, &finder.action, None).await;
+        let response = sent.map_err(without_effect)?;
+        if UNSUPPORTED_METHOD.contains(&response.status) {
+            return Ok(None);
+        }
+        let found = spec.candidates_in(ctx, finder, &response)?;
+        Ok(Some(found.unwrap_or_default()))
+    }
+}
+
+/// Converts the `failure` of the read that precedes a create. The result is retried, which repeats
+/// only the read. Even a refusal may end, for example once a new permission has propagated.
+fn unknown_existence(failure: Failure) -> Failure {
+    let class = match failure.class {
+        FailureClass::Permanent => FailureClass::Transient,
+        class => class,
+    };
+    without_effect(Failure { class, ..failure }).with_advice(
+        "`create` was not sent, because the object may exist. If the URL can be read only after \
+         `create`, set `read_needs_create: true`",
+    )
 }
 
 /// Returns the conflict to report instead of overwriting an existing object.

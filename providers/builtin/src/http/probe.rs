@@ -101,48 +101,7 @@ impl HttpProvider {
                 .map_err(|failure| Failure::cannot_tell(failure.message))?;
         }
         let sent = self.send(ctx, spec, action, None).await;
-        let response = sent.map_err(without_effect)?;
-        if response.is_not_found() && (finder.lists || !action.expects(response.status)) {
-            return Ok(None);
-        }
-        if !action.expects(response.status) {
-            return Err(without_effect(response.failure("find")));
-        }
-        // A `find` response must be valid JSON, because its body lists the objects. For a read of
-        // the object's own URL, the status alone proves that the object exists, so accept any body.
-        let body = if finder.lists {
-            response.parsed("find")?
-        } else {
-            response.json()
-        };
-        let items = match body.pointer(&spec.find_items) {
-            _ if !finder.lists => std::slice::from_ref(&body),
-            None => {
-                return Err(Failure::cannot_tell(format!(
-                    "the response to `find` has no value at {}, so it does not show whether the \
-                     object exists; answer with `anneal stack resolve`, and correct `find.items`",
-                    spec.find_items
-                )));
-            }
-            Some(Value::Null) => &[][..],
-            Some(Value::Array(items)) => items,
-            Some(item) => std::slice::from_ref(item),
-        };
-        let has_next_page = finder.lists && response.has_next_page();
-        let to_candidate = |object: &Value| {
-            let id = spec.id_in(object);
-            let id = id.or_else(|| (!spec.needs_id()).then(|| spec.url_id()));
-            let id = id.ok_or_else(|| {
-                let message = format!("`find` returned an object without an id at {}", spec.id);
-                Failure::cannot_tell(message)
-            })?;
-            Ok(Candidate {
-                has_next_page,
-                ..spec.candidate(ctx, id, object)
-            })
-        };
-        let found: Result<_, Failure> = items.iter().map(to_candidate).collect();
-        found.map(Some)
+        spec.candidates_in(ctx, finder, &sent.map_err(without_effect)?)
     }
 
     /// Resends the create with the same idempotency key. The server applies the create at most
@@ -195,5 +154,62 @@ impl HttpProvider {
         };
         let spec = spec.with_observed_fields(response);
         Ok(spec.to_object(id, Some(response), None))
+    }
+}
+
+impl HttpSpec {
+    /// Returns the objects in the `response` to a search, or `None` after status 404 or 410.
+    pub(super) fn candidates_in(
+        &self,
+        ctx: &CallContext,
+        finder: &Finder,
+        response: &ApiResponse,
+    ) -> Result<Option<Vec<Candidate>>, Failure> {
+        let action = &finder.action;
+        if response.is_not_found() && (finder.lists || !action.expects(response.status)) {
+            return Ok(None);
+        }
+        if !action.expects(response.status) {
+            return Err(without_effect(response.failure(if finder.lists {
+                "find"
+            } else {
+                "read"
+            })));
+        }
+        // A `find` response must be valid JSON, because its body lists the objects. For a read of
+        // the object's own URL, the status alone proves that the object exists, so accept any body.
+        let body = if finder.lists {
+            response.parsed("find")?
+        } else {
+            response.json()
+        };
+        let items = match body.pointer(&self.find_items) {
+            _ if !finder.lists => std::slice::from_ref(&body),
+            None => {
+                return Err(Failure::cannot_tell(format!(
+                    "the response to `find` has no value at {}, so it does not show whether the \
+                     object exists; answer with `anneal stack resolve`, and correct `find.items`",
+                    self.find_items
+                )));
+            }
+            Some(Value::Null) => &[][..],
+            Some(Value::Array(items)) => items,
+            Some(item) => std::slice::from_ref(item),
+        };
+        let has_next_page = finder.lists && response.has_next_page();
+        let to_candidate = |object: &Value| {
+            let id = self.id_in(object);
+            let id = id.or_else(|| (!self.needs_id()).then(|| self.url_id()));
+            let id = id.ok_or_else(|| {
+                let message = format!("`find` returned an object without an id at {}", self.id);
+                Failure::cannot_tell(message)
+            })?;
+            Ok(Candidate {
+                has_next_page,
+                ..self.candidate(ctx, id, object)
+            })
+        };
+        let found: Result<_, Failure> = items.iter().map(to_candidate).collect();
+        found.map(Some)
     }
 }

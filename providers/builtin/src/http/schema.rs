@@ -133,6 +133,12 @@ pub(super) fn schema() -> TypeSchema {
             "Overwrite an existing object if `create` uses PUT.",
         )
         .default(false),
+        PropertySchema::new(
+            "read_needs_create",
+            &[Kind::Boolean],
+            "Send `create` even if the preceding read fails, because the URL can be read only \
+             afterwards. `create` can then overwrite an existing object.",
+        ),
         // No default in the schema: an object that release 0.3.0 stored has the default `true`, and
         // setting the property to `false` must then count as a change.
         PropertySchema::new(

@@ -41,6 +41,9 @@ pub(super) struct HttpSpec {
     pub(super) timeout: Duration,
     #[serde(default)]
     pub(super) adopt: bool,
+    /// Whether the author has declared that the object's URL cannot be read until the object exists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) read_needs_create: bool,
     /// The property `clear_removed_fields`, if it is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) clear_removed_fields: Option<bool>,
@@ -123,6 +126,7 @@ impl HttpSpec {
             fencing_header: optional_text(properties, "fencing_header")?,
             timeout: optional_seconds(properties, "timeout_seconds")?.unwrap_or(DEFAULT_TIMEOUT),
             adopt: boolean(properties, "adopt", false)?,
+            read_needs_create: boolean(properties, "read_needs_create", false)?,
             clear_removed_fields: given(properties, "clear_removed_fields")
                 .map(|_| boolean(properties, "clear_removed_fields", false))
                 .transpose()?,

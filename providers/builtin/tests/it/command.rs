@@ -200,10 +200,8 @@ async fn failure_message_includes_stderr() {
     };
 
     let failed = failure("echo first >&2; echo disk is full >&2; exit 3").await;
-    assert_eq!(
-        failed.message,
-        "`create` ended with exit code 3: first\ndisk is full"
-    );
+    let expected = "`create` ended with exit code 3: first\ndisk is full\nThe command may";
+    assert!(failed.message.starts_with(expected), "{failed}");
     assert_eq!(
         failed.verdict,
         FailureEffect::NothingDone,
@@ -211,10 +209,13 @@ async fn failure_message_includes_stderr() {
     );
 
     let killed = failure("kill -TERM $$").await;
-    assert_eq!(killed.message, "`create` was killed by signal 15");
+    assert_eq!(
+        killed.message.lines().next(),
+        Some("`create` was killed by signal 15")
+    );
     let long = failure("yes error | head -c 100000 >&2; echo the end >&2; exit 1").await;
     assert!(
-        long.message.ends_with("the end") && long.message.len() < 2300,
+        long.message.contains("the end\nThe command may") && long.message.len() < 2450,
         "{}",
         long.message.len()
     );
@@ -306,7 +307,7 @@ async fn interrupted_create_is_accepted_or_updated_if_present() {
 
     // Exit code 2 from the `read` script means neither "exists" nor "absent", so the probe must
     // fail.
-    let broken = values(json!({"create": "true", "read": "exit 2"}));
+    let broken = values(json!({"create": "true", "read": "exit 2", "read_needs_create": true}));
     let request = ReadRequest {
         type_name: COMMAND,
         prior: prior(&state),
@@ -352,8 +353,8 @@ async fn invalid_utf8_output_is_decoded_lossily() {
         .await
         .unwrap_err();
     assert_eq!(
-        failure.message,
-        "`create` ended with exit code 1: r\u{fffd}sum\u{fffd}"
+        failure.message.lines().next(),
+        Some("`create` ended with exit code 1: r\u{fffd}sum\u{fffd}")
     );
 }
 

@@ -9,8 +9,8 @@ use crate::support::{
     values,
 };
 use anneal_provider::{
-    ActionKind, Aim, Applied, ApplyRequest, CommandProvider, Companion, Failure, FailureEffect,
-    ObjectState, Observed, Provider, Values,
+    ActionKind, Aim, Applied, ApplyRequest, CommandProvider, Companion, Failure, FailureClass,
+    FailureEffect, ObjectState, Observed, Provider, Values,
 };
 use anneal_test_support::eventually_async;
 use serde_json::{Value, json};
@@ -92,6 +92,70 @@ async fn existing_object_conflicts_without_running_create() {
 }
 
 #[tokio::test]
+async fn failed_read_stops_the_create_unless_it_works_only_afterwards() {
+    let (host, provider) = (Host::new(), provider());
+    let path = foreign_directory(&host);
+    let erase = format!("rm {path}/rows");
+    for more in [
+        json!({"create": erase, "read": "exit 2"}),
+        json!({"create": erase, "read": "exit 2", "adopt": true}),
+        json!({"create": erase, "read": [host.path("no-such-program")]}),
+    ] {
+        let wanted = directory(&path, more);
+        let failure = create(&provider, &host.call("1", 1), COMMAND, &wanted).await;
+        let failure = failure.unwrap_err();
+        assert!(failure.message.contains("read_needs_create"), "{failure}");
+        assert_eq!(failure.verdict, FailureEffect::NothingDone);
+        assert!(failure.class == FailureClass::Transient && !failure.is_final());
+        assert!(is_untouched(&path));
+    }
+    for (instance, more) in [
+        ("2", json!({"read": "exit 2", "read_needs_create": true})),
+        ("3", json!({"read": r#"ls "$ANNEAL_PHYSICAL_ID""#})),
+    ] {
+        let wanted = directory(&host.path(instance), more);
+        expect_done(create(&provider, &host.call(instance, 1), COMMAND, &wanted).await);
+    }
+}
+
+#[tokio::test]
+async fn failed_command_is_retried_only_on_a_read_or_a_declaration() {
+    let (host, provider) = (Host::new(), provider());
+    let by_id = r#"test -e "$ANNEAL_PHYSICAL_ID""#;
+    for (properties, is_retried) in [
+        (json!({"create": "false"}), false),
+        (json!({"create": "false", "read": by_id}), false),
+        (
+            json!({"create": "false", "read": "exit 2", "read_needs_create": true}),
+            false,
+        ),
+        (json!({"create": "false", "read": "exit 1"}), true),
+        (json!({"create": "false", "idempotent": true}), true),
+    ] {
+        let wanted = values(properties);
+        let failure = create(&provider, &host.call("1", 1), COMMAND, &wanted).await;
+        assert_eq!(failure.unwrap_err().is_final(), !is_retried, "{wanted:?}");
+    }
+
+    // `read` shows that a delete has missed its goal, but says nothing about an update.
+    for (instance, more, is_update_retried, is_delete_retried) in [
+        ("2", json!({"read": null}), false, false),
+        ("3", json!({}), false, true),
+        ("4", json!({"read": null, "idempotent": true}), true, true),
+    ] {
+        let call = host.call(instance, 1);
+        let mut wanted = directory(&host.path(instance), more);
+        wanted.extend(values(json!({"update": "false", "delete": "false"})));
+        let created = expect_done(create(&provider, &call, COMMAND, &wanted).await);
+        wanted.insert("environment".to_owned(), json!({"VERSION": "2"}));
+        let updated = crate::support::update(&provider, &call, COMMAND, &created, &wanted).await;
+        assert_eq!(updated.unwrap_err().is_final(), !is_update_retried);
+        let deleted = delete(&provider, &call, COMMAND, &created).await;
+        assert_eq!(deleted.unwrap_err().is_final(), !is_delete_retried);
+    }
+}
+
+#[tokio::test]
 async fn failed_create_without_usable_read_reports_no_leftover() {
     let (host, provider) = (Host::new(), provider());
     let path = foreign_directory(&host);
@@ -110,7 +174,8 @@ async fn failed_create_without_usable_read_reports_no_leftover() {
     // object exists, and `exit 2` always fails. In both cases, the provider must not delete the
     // pre-existing directory.
     let yes = failure(json!({"read": "true"}), &host.call("2", 1)).await;
-    let unclear = failure(json!({"read": "exit 2"}), &host.call("3", 1)).await;
+    let late_read = json!({"read": "exit 2", "read_needs_create": true});
+    let unclear = failure(late_read, &host.call("3", 1)).await;
     assert!(
         unclear.message.contains("`read` ended with exit code 2"),
         "{unclear}"
@@ -149,8 +214,11 @@ async fn untagged_leftover_is_unproven_and_can_be_deleted() {
     let path = host.path("made");
     // `ls` exits with 2 for a missing file, which is not a clear "absent".
     for (instance, read) in [("1", "test -d"), ("2", "ls")] {
-        let more =
-            json!({"create": format!("mkdir {path}; exit 1"), "read": format!("{read} {path}")});
+        let more = json!({
+            "create": format!("mkdir {path}; exit 1"),
+            "read": format!("{read} {path}"),
+            "read_needs_create": true,
+        });
         let (left, is_unproven) =
             expect_leftover(host.call(instance, 1), &directory(&path, more)).await;
         assert!(is_unproven);
@@ -213,7 +281,7 @@ async fn existing_object_that_read_missed_is_unproven_and_no_probe_claims_it() {
         let outage = format!("test -e {online} || {{ touch {online}; exit {code}; }}");
         let wanted = directory(
             &path,
-            json!({"read": format!("{outage}; {}", read_owner(&path))}),
+            json!({"read": format!("{outage}; {}", read_owner(&path)), "read_needs_create": true}),
         );
         let (_, is_unproven) = expect_leftover(host.call(instance, 1), &wanted).await;
         assert!(is_unproven);

@@ -73,7 +73,7 @@ async fn file_is_created_updated_and_deleted() {
     assert_eq!(fs::read_to_string(&path).unwrap(), "bye");
     assert_eq!(
         fs::metadata(&path).unwrap().permissions().mode() & 0o7777,
-        0o644
+        0o600
     );
 
     assert_eq!(
@@ -384,11 +384,11 @@ async fn lost_directory_create_is_found_by_probe() {
     let aim = Aim::new(ActionKind::Create, Some(&wanted));
     assert!(expect_present(probe(&directories, &host.call("1", 2), DIRECTORY, aim).await).as_aimed);
     expect_done(create(&directories, &host.call("1", 3), DIRECTORY, &wanted).await);
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o700)).unwrap();
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o777)).unwrap();
     let observed = expect_present(probe(&directories, &host.call("1", 4), DIRECTORY, aim).await);
     assert_eq!(
         format_differences(&observed),
-        ["mode: \"0755\" is \"0700\""]
+        ["mode: \"0755\" is \"0777\""]
     );
 }
 

@@ -53,7 +53,7 @@ async fn substituted_directory_is_not_treated_as_owned() {
     let mut adopting = wanted.clone();
     adopting.insert("adopt".to_owned(), json!(true));
     let created = expect_done(create(&directories, &host.call("2", 5), DIRECTORY, &adopting).await);
-    assert_eq!(mode(), 0o755);
+    assert_eq!(mode(), 0o700);
     assert!(fs::exists(format!("{path}/rows")).unwrap());
     assert_eq!(
         delete(&directories, &host.call("2", 6), DIRECTORY, &created).await,

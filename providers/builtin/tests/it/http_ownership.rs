@@ -9,8 +9,8 @@ use crate::support::{
     values,
 };
 use anneal_provider::{
-    ActionKind, Aim, Applied, FailureEffect, HttpProvider, ImportRequest, LookUpRequest, Observed,
-    Provider, ReadRequest, Values,
+    ActionKind, Aim, Applied, FailureClass, FailureEffect, HttpProvider, ImportRequest,
+    LookUpRequest, Observed, Provider, ReadRequest, Values,
 };
 use axum::body::Bytes;
 use axum::extract::State;
@@ -35,6 +35,8 @@ pub(crate) struct FakeSite {
     pub(crate) false_not_found: u32,
     /// Answer 404 to every request, like a proxy that has lost its backend.
     pub(crate) is_down: bool,
+    /// The status with which every read is refused.
+    refuses_reads: Option<StatusCode>,
 }
 
 type Shared = Arc<Mutex<FakeSite>>;
@@ -64,6 +66,9 @@ async fn handle_request(
     let changes = method != Method::GET;
     if changes && std::mem::take(&mut site.drop_request) {
         return StatusCode::BAD_GATEWAY.into_response();
+    }
+    if !changes && let Some(status) = site.refuses_reads {
+        return status.into_response();
     }
     if !changes && site.false_not_found > 0 {
         site.false_not_found -= 1;
@@ -207,6 +212,65 @@ async fn put_after_false_not_found_does_not_overwrite_existing_object() {
     let (applied, object) = create_unseen(json!({"headers": {"if-none-match": "\"1\""}}), 1).await;
     expect_done(applied);
     assert_eq!(object["text"], "ours");
+}
+
+#[tokio::test]
+async fn failed_read_stops_the_create_unless_the_url_is_known_to_be_unreadable() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let (forbidden, unsupported) = (StatusCode::FORBIDDEN, StatusCode::METHOD_NOT_ALLOWED);
+    for (status, more, is_sent) in [
+        (forbidden, json!({}), false),
+        (forbidden, json!({"read": null}), false),
+        (forbidden, json!({"create": {"path": "/page"}}), false),
+        (unsupported, json!({}), false),
+        (unsupported, json!({"read": null}), true),
+        (forbidden, json!({"read_needs_create": true}), true),
+    ] {
+        *site.lock().unwrap() = FakeSite {
+            refuses_reads: Some(status),
+            ..FakeSite::default()
+        };
+        let wanted = page(&url, more);
+        let applied = create(&provider, &host.call("1", 1), HTTP, &wanted).await;
+        assert_eq!(site.lock().unwrap().objects.is_empty(), !is_sent);
+        if is_sent {
+            expect_done(applied);
+            continue;
+        }
+        let failure = applied.unwrap_err();
+        assert!(failure.message.contains("read_needs_create"), "{failure}");
+        assert_eq!(failure.verdict, FailureEffect::NothingDone);
+        assert!(failure.class == FailureClass::Transient && !failure.is_final());
+    }
+}
+
+#[tokio::test]
+async fn update_with_an_unknown_outcome_is_retried_only_if_that_is_safe() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let call = host.call("1", 1);
+    for (method, more, is_retried) in [
+        ("POST", json!({"read": null}), false),
+        ("PATCH", json!({"read": null}), false),
+        ("PUT", json!({"read": null}), true),
+        ("POST", json!({}), true),
+        (
+            "POST",
+            json!({"read": null, "idempotency_header": "idempotency-key"}),
+            true,
+        ),
+    ] {
+        *site.lock().unwrap() = FakeSite::default();
+        let mut wanted = page(&url, more);
+        wanted.insert(
+            "update".to_owned(),
+            json!({"method": method, "path": "/page"}),
+        );
+        let created = expect_done(create(&provider, &call, HTTP, &wanted).await);
+        wanted["body"]["text"] = "edited".into();
+        site.lock().unwrap().drop_response = true;
+        let updated = update(&provider, &call, HTTP, &created, &wanted).await;
+        assert_eq!(updated.unwrap_err().is_final(), !is_retried, "{wanted:?}");
+    }
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 mod command;
 mod command_ownership;
 mod deployment;
+mod file_modes;
 mod file_owners;
 mod files;
 mod foreign_files;

@@ -201,8 +201,9 @@ impl FileAccess {
 
     fn outside(&self) -> io::Error {
         let message = format!(
-            "the policy of namespace {} forbids files outside the uploaded configuration (rule \
-             host-access); move the file into the configuration's directory",
+            "namespace {0} forbids files outside the uploaded configuration (rule host-access); \
+             move the file into the configuration's directory, or ask a cluster administrator to \
+             run `anneal namespace set {0} --user UID --host-access allow`",
             self.sandbox.namespace().unwrap_or_default()
         );
         io::Error::new(ErrorKind::PermissionDenied, message)

@@ -26,7 +26,7 @@ use serde_json::Value as Json;
 
 use crate::digest::digest;
 use crate::reserved::{self, DESTROY_PROVISIONERS, METADATA};
-use crate::stored::{ReplaceGuard, StoredObject};
+use crate::stored::{Interruption, ReplaceGuard, StoredObject};
 use journal::Progress;
 pub(crate) use journal::remove_unneeded;
 
@@ -37,8 +37,6 @@ const EVERY_REQUEST: &str = "*";
 /// The [`ReplaceGuard::request`] of an object whose deletion was interrupted after its destroy-time
 /// provisioners had started.
 const DESTROY_REQUEST: &str = "destroy";
-
-const INTERRUPTED: &str = "a provisioner was interrupted";
 
 /// The point in an object's lifecycle at which a provisioner runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -192,7 +190,7 @@ impl<'a> Provisioning<'a> {
         let mut tainted = object.clone();
         StoredObject::edit(&mut tainted, |stored| {
             stored.is_tainted = true;
-            stored.guard = Some(until_replaced(INTERRUPTED));
+            stored.guard = Some(until_replaced(Interruption::InProvisioner.cause()));
             // Loading a record with a key discards the create's response, which is still needed to
             // clear the taint if the provisioners succeed and their result is lost.
             stored.key.clear();
@@ -274,7 +272,7 @@ impl LostProvisioning {
         ctx: &CallContext,
         aim: Aim<'_>,
     ) -> Result<Self, Failure> {
-        let interrupted = || Self::Failed(INTERRUPTED.to_owned());
+        let interrupted = || Self::Failed(Interruption::InProvisioner.cause());
         match journal::read(ctx).await? {
             Some(Progress::Succeeded) => return Ok(Self::Complete),
             Some(Progress::Started) => return Ok(interrupted()),

@@ -434,14 +434,14 @@ impl Resource<'_> {
         // uncertain, or recent deletes have not verified its AWS account. Ignore a read error, because
         // the delete may still succeed.
         let account = &self.session.account;
-        let is_unverified = object.account().is_some_and(|own| !account.is(own));
+        let is_unverified = self.account(object).is_some_and(|own| !account.is(own));
         let refreshed = if object.unconfirmed.is_some() || is_unverified {
             self.refresh(object).await.ok().flatten()
         } else {
             None
         };
         self.check_account(object, refreshed.as_ref())?;
-        if let Some(found) = refreshed.as_ref().and_then(ExistingObject::account) {
+        if let Some(found) = refreshed.as_ref().and_then(|it| self.account(it)) {
             account.confirm(found);
         }
         // After a failed update, delete using the refreshed state, because the update may have

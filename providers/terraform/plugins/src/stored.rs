@@ -109,6 +109,36 @@ pub(crate) struct ReplaceGuard {
     pub(crate) cause: String,
 }
 
+/// How a create was lost. Records of every release hold [`Self::cause`] as the cause of their
+/// [`ReplaceGuard`], so these strings are a durable format.
+#[derive(Clone, Copy)]
+pub(crate) enum Interruption {
+    InCall,
+    BeforeProvisioners,
+    InProvisioner,
+}
+
+impl Interruption {
+    const ALL: [Self; 3] = [Self::InCall, Self::BeforeProvisioners, Self::InProvisioner];
+
+    pub(crate) fn cause(self) -> String {
+        match self {
+            Self::InCall => "the create was interrupted, so the object may be incomplete",
+            Self::BeforeProvisioners => "the create was interrupted before its provisioners ran",
+            Self::InProvisioner => "a provisioner was interrupted",
+        }
+        .to_owned()
+    }
+}
+
+/// Returns whether an instance's private data records a taint because the object's create was lost,
+/// and not because the provider or a provisioner has reported a failure.
+pub fn is_tainted_by_lost_create(private: &[u8]) -> bool {
+    let stored = StoredObject::from_private(private).ok().flatten();
+    let guard = stored.filter(|it| it.is_tainted).and_then(|it| it.guard);
+    guard.is_some_and(|guard| Interruption::ALL.iter().any(|it| it.cause() == guard.cause))
+}
+
 /// Clears the taint in an instance's private data. Returns unreadable data unchanged, so that the
 /// call that uses the data reports the error.
 pub(crate) fn untaint(private: Bytes) -> Bytes {
@@ -159,5 +189,38 @@ impl StoredObject {
             Failure::cannot_tell(format!("cannot decode the object's stored state: {error}"))
         })?;
         Ok(Some(stored))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_cause_tells_a_lost_create_from_a_failed_one() {
+        for (cause, is_lost) in [
+            (
+                "the create was interrupted, so the object may be incomplete",
+                true,
+            ),
+            (
+                "the create was interrupted before its provisioners ran",
+                true,
+            ),
+            ("a provisioner was interrupted", true),
+            ("the provisioner exited with code 1", false),
+        ] {
+            let stored = StoredObject {
+                is_tainted: true,
+                guard: Some(ReplaceGuard {
+                    request: "*".to_owned(),
+                    cause: cause.to_owned(),
+                }),
+                ..StoredObject::default()
+            };
+            let private = stored.encode_to_vec();
+            assert_eq!(is_tainted_by_lost_create(&private), is_lost, "{cause}");
+            assert!(!is_tainted_by_lost_create(&untaint(private.into())));
+        }
     }
 }

@@ -97,7 +97,8 @@ def _long_wait(stack: StackClient) -> str | None:
         is_pending = resource.retry_at_ms and not resource.attempts and not _checks_ownership(stack, resource)
         if resource.action:
             return None
-        if resource.awaits_signal or is_pending or resource.retry_at_ms / 1000 > time.time() + _MAX_RETRY_DELAY_SECONDS:
+        awaits_signal = resource.awaits_signal and resource.phase != "unwanted"
+        if awaits_signal or is_pending or resource.retry_at_ms / 1000 > time.time() + _MAX_RETRY_DELAY_SECONDS:
             waiting = resource.name
         elif resource.phase == "ready" or resource.retry_at_ms:
             return None
@@ -114,7 +115,7 @@ def _checks_ownership(stack: StackClient, resource: Any) -> bool:
 
 def _finish_flow(completion: Completion) -> None:
     while completion.check() is None:
-        if step := _long_wait(completion.stack):
+        if not completion.awaits_rollback and (step := _long_wait(completion.stack)):
             print(f"flow {completion.stack.name} is waiting at {step}: run the program again to continue the flow", file=sys.stderr)
             return
         with contextlib.suppress(TimeoutError):

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from anneal import _loop, _ownership
 from anneal._calls import Call, Result
-from anneal._errors import AnnealError, ClusterError
+from anneal._errors import AnnealError, ClusterError, FlowCancelled
 from anneal._stacks._signals import send_signal
 from anneal._stacks._stack import CONFLICTS, CREATE, UP, StackClient, Submission
 from anneal._stacks._template import OPEN, Template, is_held, is_internal
@@ -176,10 +176,13 @@ class Flow:
         self._replayed = self._replayed_snapshot = None
         self._completion = self._completion or _watch.Completion(self._stack, lock=self._start_lock)
         self._completion.follow(reply, is_open=is_open)
+        self._serve_until_exit(self._completion)
+
+    def _serve_until_exit(self, completion: _watch.Completion) -> None:
         if self._runs_steps:
             _exit.install()
             _local_worker.ensure_worker(self.cluster)
-            _exit.remember(self._completion)
+            _exit.remember(completion)
 
     def _is_started(self) -> bool:
         """Return whether the cluster has the flow as it is now declared."""
@@ -220,10 +223,15 @@ class Flow:
         raise AnnealError(f"cannot submit flow {self.name}, because another client keeps changing the flow")
 
     def _reject_cancelled(self, snapshot: Any) -> None:
-        if snapshot and self._completion and self._completion.is_open:
-            self._completion.reject_cancelled(snapshot)
-        elif snapshot and self._replayed_snapshot:
-            _watch.reject_cancelled_since(self._stack, self._replayed_snapshot, snapshot)
+        try:
+            if snapshot and self._completion and self._completion.is_open:
+                self._completion.reject_cancelled(snapshot)
+            elif snapshot and self._replayed_snapshot:
+                _watch.reject_cancelled_since(self._stack, self._replayed_snapshot, snapshot)
+        except FlowCancelled:
+            # The exception may end the script, whose worker must first undo the steps.
+            self._serve_until_exit(self._completion or _watch.Completion(self._stack))
+            raise
 
     def _load(self, *, checks_owner: bool) -> Any:
         """Load the stored flow. For a dynamic flow, return the `Stack` message on which the next submission is based."""

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from anneal import _loop
 from anneal._errors import ClusterError, FlowCancelled, StepFailed
 from anneal._ownership import cluster_for
+from anneal._stacks._cancellation import announce_rollback
 from anneal._stacks._map_template import step_types
 from anneal._stacks._signals import send_signal
 from anneal._stacks._stack import CONFLICTS, StackClient, author, request_id
@@ -173,6 +174,7 @@ class FlowHandle:
     def _interrupt_steps(self) -> None:
         """Cancel the running steps, which a rollback alone would let finish. The flow is paused until the rollback."""
         if self._has_running_steps():
+            announce_rollback(self._stack())
             self._change("Cancel", api.CancelRequest)
             deadline = time.monotonic() + _INTERRUPT_SECONDS
             while self._has_running_steps() and time.monotonic() < deadline:

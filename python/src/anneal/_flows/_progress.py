@@ -6,7 +6,7 @@ import sys
 from typing import Any
 
 from anneal._stacks._template import is_internal
-from anneal._workers._older_objects import is_spared
+from anneal._workers._older_objects import is_announcement, is_spared
 
 _EVENT_LABELS = {
     "created": "done",
@@ -27,7 +27,7 @@ def _remark(event: Any) -> str | None:
 
 def print_event(event: Any, printed_steps: set[str]) -> None:
     """Print the outcome of a step. `printed_steps` have already printed their progress messages."""
-    if event.resource and event.kind in _EVENT_LABELS and not is_internal(event.resource):
+    if event.resource and event.kind in _EVENT_LABELS and not is_internal(event.resource) and not is_announcement(event):
         remark = _remark(event)
         text = event.text if remark is None else remark
         # Do not repeat progress messages that were printed while the step ran.

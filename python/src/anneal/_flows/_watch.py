@@ -14,6 +14,7 @@ import grpc
 
 from anneal import _loop
 from anneal._errors import AnnealError, ClusterError, FlowCancelled, StepFailed
+from anneal._stacks._cancellation import announced_rollback, is_announcement
 from anneal._stacks._stack import MAP_AUTHOR, StackClient, author, request_id
 from anneal._stacks._template import EXPANDER_PREFIX, OPEN
 from anneal._wire import api
@@ -33,6 +34,8 @@ _WATCH_SECONDS = 10.0
 _MIN_WATCH_SECONDS = 0.1
 _UNREACHABLE_AFTER_SECONDS = 60.0
 _RECONNECT_DELAY_SECONDS = 0.5
+# The client that announces a rollback requests it within seconds. After this time, that client is presumed dead.
+_ROLLBACK_SECONDS = 60.0
 UNDO_POLL_SECONDS = 0.1
 
 Outputs = dict[str, Any]
@@ -59,6 +62,9 @@ class Completion:
         self._revision: int = reply.revision if reply else 0
         self._start_index: int = reply.index if reply else 0
         self._rollback_revision = 0
+        self._rollback_deadlines: dict[int, float] = {}
+        self.awaits_rollback = False
+        """Whether the last check found the flow paused by a cancellation that is about to roll it back."""
         self.index = self._start_index
         """The log index up to which events have been received."""
 
@@ -84,14 +90,21 @@ class Completion:
             raise
 
     def _check(self, snapshot: Any) -> Outputs | None:
-        name = self.stack.name
         self._stack_id = self._stack_id or snapshot.id
+        if snapshot.status == "deleting" and snapshot.id == self._stack_id and not (snapshot.stuck or snapshot.counts.failed):
+            # This process may be the only worker that can undo the steps.
+            return None
         if snapshot.status in ("deleting", "deleted") or snapshot.id != self._stack_id:
             raise deleted_error(self.stack.name)
         if snapshot.revision < self._revision:
             return None
         if snapshot.revision > self._revision:
             self._follow_revisions(snapshot.revision)
+        self.awaits_rollback = snapshot.paused and self._expects_rollback(snapshot)
+        return None if self.awaits_rollback else self._outcome(snapshot)
+
+    def _outcome(self, snapshot: Any) -> Outputs | None:
+        name = self.stack.name
         if snapshot.status == "failed" and not self._awaits_restarted_worker():
             raise self.failure(snapshot)
         if snapshot.status == "converged":
@@ -123,6 +136,13 @@ class Completion:
                 raise AnnealError(f"flow {self.stack.name} was changed concurrently by another client")
         self._revision = latest
 
+    def _expects_rollback(self, snapshot: Any) -> bool:
+        """Return whether a paused flow is about to be rolled back, for which this process may be the only worker."""
+        if (index := announced_rollback(self.stack)) is None:
+            # The rollback may have started since the snapshot was taken.
+            return bool(self.stack.show().revision != snapshot.revision)
+        return time.monotonic() < self._rollback_deadlines.setdefault(index, time.monotonic() + _ROLLBACK_SECONDS)
+
     def _awaits_restarted_worker(self) -> bool:
         """Return whether the stack is stuck only because a crashed worker has not returned yet."""
         latest = next((event for event in self.stack.recent_events() if event.resource), None)
@@ -139,6 +159,7 @@ class Completion:
     def _step_failure(self) -> StepFailed | None:
         """Return the run's first failure, which caused any later ones."""
         first = None
+        first_undo = None
         undo_errors: dict[str, str] = {}
         for event in self.stack.recent_events():
             starts_run = event.code == "revised" and MAP_AUTHOR not in event.arguments.get("author", "")
@@ -148,6 +169,10 @@ class Completion:
                 first = event
                 if self.is_rolled_back and event.action == "delete" and event.revision >= self._rollback_revision:
                     undo_errors.setdefault(event.resource, event.text)
+                    first_undo = event
+            elif self.is_rolled_back and is_announcement(event):
+                # A step that raises an exception because it was cancelled has not failed by itself.
+                first = first_undo
         if first is None:
             return None
         if undo_errors.get(first.resource) == first.text:

@@ -63,7 +63,7 @@ class Channel:
             for connection in self._connections:
                 if connection.has_capacity():
                     return connection
-            connection = Connection(self._address, self._tls)
+            connection = Connection(self._address, self._tls, sends_token=bool(self._metadata))
             self._connections = [*(other for other in self._connections if other.is_usable), connection]
             return connection
 

@@ -17,6 +17,8 @@ from urllib.parse import SplitResult, unquote, urlsplit
 from anneal._errors import ClusterError
 from anneal._fork import after_fork
 
+from ._listener import check_listener
+
 _CONNECT_TIMEOUT_SECONDS = 10.0
 _MAX_PROXY_RESPONSE_BYTES = 16 << 10
 _SOCKETS: weakref.WeakSet[socket.socket] = weakref.WeakSet()
@@ -72,14 +74,16 @@ def socket_pair() -> tuple[socket.socket, socket.socket]:
     return pair
 
 
-def dial(address: str, tls: Tls | None) -> socket.socket:
-    """Connect to `HOST:PORT` and return a non-blocking socket."""
+def dial(address: str, tls: Tls | None, *, sends_token: bool) -> socket.socket:
+    """Connect to `HOST:PORT` and return a non-blocking socket, on which a token is safe if `sends_token` is set."""
     host, _, port = address.rpartition(":")
     host = host.strip("[]")
     proxy = proxy_for(host)
     connection = _connect(proxy.hostname or "", proxy.port or 443) if proxy else _connect(host, int(port))
     try:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if sends_token and not tls:
+            check_listener(connection, address)
         if proxy:
             _open_tunnel(connection, proxy, address)
         if tls:
@@ -112,10 +116,14 @@ def _connect(host: str, port: int) -> socket.socket:
     raise failure
 
 
+def is_loopback(host: str) -> bool:
+    """Return whether `host` is a loopback address, or `localhost`."""
+    return any(_matches(host, pattern) for pattern in ("localhost", "127.0.0.0/8", "::1"))
+
+
 def proxy_for(host: str) -> SplitResult | None:
     """Apply the proxy variables that gRPC libraries use. Only `grpc_proxy` applies to loopback addresses."""
-    is_loopback = any(_matches(host, pattern) for pattern in ("localhost", "127.0.0.0/8", "::1"))
-    names = ("grpc_proxy",) if is_loopback else ("grpc_proxy", "https_proxy", "http_proxy")
+    names = ("grpc_proxy",) if is_loopback(host) else ("grpc_proxy", "https_proxy", "http_proxy")
     proxy = urlsplit(next((os.environ[name] for name in names if name in os.environ), ""))
     exceptions = os.environ.get("no_grpc_proxy", os.environ.get("no_proxy", "")).replace(",", " ").split()  # noqa: SIM112 - gRPC uses lower case
     return proxy if proxy.scheme == "http" and not any(_matches(host, pattern) for pattern in exceptions) else None

@@ -24,6 +24,7 @@ import grpc
 
 from . import _hpack
 from ._dial import Tls, dial, socket_pair
+from ._listener import UntrustedListenerError
 from ._rpc import MAX_MESSAGE_BYTES, CallError, NotSentError, Rpc
 
 if TYPE_CHECKING:
@@ -64,8 +65,10 @@ _WOULD_BLOCK = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 class Connection:
     """A connection that is established in the background. A failed connection fails its calls and is not reused."""
 
-    def __init__(self, address: str, tls: Tls | None) -> None:
+    def __init__(self, address: str, tls: Tls | None, *, sends_token: bool) -> None:
         """Start the I/O thread."""
+        self._sends_token = sends_token
+        self._failure_code = grpc.StatusCode.UNAVAILABLE
         self.is_usable = True
         self._failure: str | None = None
         self._calls: set[Rpc] = set()
@@ -133,8 +136,10 @@ class Connection:
     def _run(self, address: str, tls: Tls | None) -> None:
         failure = "the connection was closed"
         try:
-            with dial(address, tls) as peer:
+            with dial(address, tls, sends_token=self._sends_token) as peer:
                 self._serve(peer)
+        except UntrustedListenerError as error:
+            failure, self._failure_code = str(error), grpc.StatusCode.PERMISSION_DENIED
         except Exception as error:  # noqa: BLE001 - reported to every caller
             failure = str(error) or type(error).__name__
         self.is_usable, self._failure = False, failure
@@ -144,7 +149,7 @@ class Connection:
 
     def _fail(self, rpc: Rpc, reason: str) -> None:
         self._calls.discard(rpc)
-        rpc.deliver((CallError if rpc.stream_id else NotSentError)(grpc.StatusCode.UNAVAILABLE, reason))
+        rpc.deliver((CallError if rpc.stream_id else NotSentError)(self._failure_code, reason))
 
     def _serve(self, peer: socket.socket) -> None:
         poller = select.poll()

@@ -18,7 +18,7 @@ import grpc
 from anneal._fork import after_fork, is_forked
 from anneal._wire import response_class
 
-from ._dial import proxy_for
+from ._dial import dial, proxy_for
 from ._rpc import MAX_MESSAGE_BYTES
 
 if TYPE_CHECKING:
@@ -65,6 +65,22 @@ def _disable_fork_handlers() -> None:
         grpc.insecure_channel("127.0.0.1:0").close()
     finally:
         os.environ.pop(_FORK_SUPPORT, None)
+
+
+def target_for_token(address: str) -> str | None:
+    """Return the address at which grpcio may send a token without TLS, or None if no trusted listener is there.
+
+    grpcio does not reveal its socket, so a separate connection is checked. The result is that connection's IP address,
+    because grpcio could resolve `localhost` to another one.
+    """
+    try:
+        with dial(address, None, sends_token=True) as connection:
+            ip, port = connection.getpeername()[:2]
+    except OSError:
+        return None
+    if proxy_for(address.rpartition(":")[0].strip("[]")):
+        return address
+    return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
 
 
 def open_stream(address: str, tls: Tls | None, metadata: Sequence[tuple[str, str]], method: str, requests: Iterable[Any]) -> Any:

@@ -71,6 +71,18 @@ def evaluate(expression: Any, result_of: Callable[[str], Any]) -> Any:
     return resolve(from_template(expression))
 
 
+def item_references(properties: dict[str, Any] | None) -> Iterator[tuple[str, tuple[Any, ...]]]:
+    """Yield the step and the path of each reference to a result. The path is empty for a whole result."""
+    pending = [from_template(expression) for expression in (properties or {}).values()]
+    while pending:
+        data = pending.pop()
+        if isinstance(data, dict) and (path := data.get(f"{MARKER} reference")):
+            if path[1:2] == ["result"]:
+                yield path[0], tuple(path[2:])
+        elif isinstance(data, (dict, list)):
+            pending.extend(data.values() if isinstance(data, dict) else data)
+
+
 def with_plain_indexes(path: Iterable[Any]) -> tuple[Any, ...]:
     """Mark the negative indexes of a path as written by an earlier release."""
     return tuple(PlainIndex(part) if isinstance(part, int) and part < 0 else part for part in path)

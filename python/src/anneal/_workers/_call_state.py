@@ -30,13 +30,13 @@ class Origin(str, enum.Enum):
     SHARED = "shared"
     """Another step of the flow created the object."""
     REUSED = "reused"
-    """The object is older than the step, which ran successfully."""
+    """The object is, or may be, older than the step, which ran successfully."""
     ADOPTED = "adopted"
-    """The object is older than the step, which counts as complete only because of `read`."""
+    """The object is, or may be, older than the step, and only `read` has reported it."""
 
     @property
     def is_older(self) -> bool:
-        """Whether the flow did not create the object."""
+        """Whether the flow is not known to have created the object."""
         return self in (Origin.REUSED, Origin.ADOPTED)
 
 

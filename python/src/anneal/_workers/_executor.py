@@ -3,48 +3,52 @@
 from __future__ import annotations
 
 import contextlib
-import copy
 import functools
 import hashlib
 import json
 import logging
-import secrets
 from typing import TYPE_CHECKING, Any
 
 from anneal._bounded import BoundedDict
 from anneal._context import Context
 from anneal._errors import ClusterError, Fail, Pending, Retry
 from anneal._loop import Interrupted, TimedOut
+from anneal._stacks._map_template import EXPAND_TYPE
 from anneal._stacks._released_indexes import plain_index_paths
 from anneal._stacks._stack import find_stack
-from anneal._values._format import is_equivalent
 from anneal._wire import work
 
 from . import _maps
 from ._call_state import (
     Origin,
     arguments_of,
-    origin_in,
     origin_of,
     outdated_defaults,
     set_origin,
     store,
     update_key,
 )
-from ._failures import CREATE, DELETE, EFFECT_NONE, EFFECT_UNKNOWN, OWNERSHIP_CHECK, PERMANENT, READ, UPDATE, to_failure
-from ._flow_hints import used_paths
-from ._older_objects import (
-    FOUND_MESSAGE,
-    SPARED_REMARK,
-    changes_older_object,
-    has_found_object,
-    may_be_leftover,
-    replaces_own_object,
-    spares_older_objects,
+from ._failures import (
+    CREATE,
+    DELETE,
+    EFFECT_NONE,
+    EFFECT_UNKNOWN,
+    NOT_REPEATED,
+    NOT_STARTED,
+    OWNERSHIP_CHECK,
+    READ,
+    UPDATE,
+    is_permanent,
+    may_repeat,
+    to_failure,
 )
+from ._flow_hints import used_paths
+from ._missing_items import MissingItems
+from ._older_objects import FOUND_MESSAGE, SPARED_REMARK, announcement_of, spares_older_objects
 from ._outcomes import Outcome, OutcomeCache
+from ._preliminary_read import Before, Finding, is_nothing, read_before_create
 from ._secrets import masked, remember_secret, without_secrets
-from ._shared_objects import SharedObjects, takes_context
+from ._shared_objects import SharedObjects
 from ._values_results import encode_result, stored_result
 
 if TYPE_CHECKING:
@@ -57,9 +61,8 @@ if TYPE_CHECKING:
 _MAX_ERRORS = 1_000
 # The result of a probe is needed only until the next call for the same object.
 _MAX_PROBE_RECORDS = 10_000
-_UNAPPLIED_HINT = (
-    "; cannot apply the changed arguments to an object that is older than the step. Restore the arguments, or delete the object yourself"
-)
+# Events store this text, which tells an interruption from a timeout.
+_SHUTDOWN_MESSAGE = "the worker shut down during the step"
 _log = logging.getLogger("anneal")
 
 
@@ -74,21 +77,26 @@ class Executor:
         self._find_step = find_step
         self._outcomes = OutcomeCache()
         self._shared = SharedObjects(cluster)
+        self._missing_items = MissingItems(cluster)
         self._undone_keys: BoundedDict[str, None] = BoundedDict(_MAX_PROBE_RECORDS)
-        # Permanent failures that `read` did not overrule, by instance and arguments. The cluster retries a create or an update
+        # Permanent failures that `read` did not overrule, by instance and arguments. The cluster retries the call
         # after such a probe, and receives the stored failure without the step running again, unless the step was redefined.
         self._permanent_failures: BoundedDict[tuple[str, bytes], Outcome] = BoundedDict(_MAX_PROBE_RECORDS)
 
     def execute(self, call: Any, ctx: Context) -> Any:
         """Return the answer to a call."""
-        if call.type in _maps.BUILTIN_NAMES:
-            return _maps.serve(self._cluster, call)
         answer, step = work.Answer(call=call.id), None
         try:
+            if call.type in _maps.BUILTIN_NAMES:
+                if call.type == EXPAND_TYPE:
+                    self._reject_missing_items(call)
+                return _maps.serve(self._cluster, call)
             step = self._find_step(call.type)
             _remember_secrets(step, call)
             self._dispatch(step, ctx, call, answer)
             store(step, call, answer)
+            if answer.HasField("made"):
+                self._missing_items.note_result(call, answer.made)
         except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
             answer.failure.CopyFrom(self._failure(step, call, error))
         return answer
@@ -97,7 +105,7 @@ class Executor:
         if call.action == READ:
             self._probe(step, ctx, call, answer)
             return
-        failed = self._permanent_failures.pop(_failure_key(call), None) if call.action != DELETE and self._permanent_failures else None
+        failed = self._permanent_failures.pop(_failure_key(call), None) if self._permanent_failures else None
         if failed and failed.definition is step:
             answer.MergeFrom(failed.answer)
             answer.failure.effect = EFFECT_NONE
@@ -110,24 +118,57 @@ class Executor:
     def _run_action(self, step: Step[Any], ctx: Context, call: Any) -> Outcome:
         """Run a create, update or delete call and return its outcome."""
         try:
+            self._reject_missing_items(call)
+        except (Fail, Retry) as error:
+            return self._not_started(step, call, error, prefix=NOT_STARTED)
+        try:
             with _retrying_requests():
                 before = self._read_before_create(step, ctx, call)
-                if _is_older(before) and not self._has_announced(call):
-                    return self._not_started(step, call, Pending(FOUND_MESSAGE, after=0.1))._replace(before=before)
+                if before.announcement and not self._has_announced(call):
+                    return self._not_started(step, call, Pending(before.announcement, after=0.1))._replace(before=before)
                 is_spared = call.action == DELETE and self._is_spared(step, ctx, call)
-                must_succeed = _is_older(before) and changes_older_object(self._cluster, call)
+                has_timed_out = step.timeout and not may_repeat(step, call, was_absent=before.was_absent) and self._has_timed_out(call)
         except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
             return self._not_started(step, call, error)
         if is_spared:
             return Outcome(work.Answer(absent=work.Absent()), step)
-        return self._run_step(step, ctx, call, before, must_succeed=must_succeed)
+        if has_timed_out:
+            return self._failed(step, ctx, call, Fail(f"the step exceeded its timeout{NOT_REPEATED}"), before)
+        if before.finding is Finding.UNREADABLE and before.forbids_undo(step):
+            _log.warning(
+                "%s: `read` failed before the step, which therefore will not be undone unless it declares `undo_existing=True`: %s",
+                call.resource,
+                masked(call.stack, before.error),
+            )
+        return self._run_step(step, ctx, call, before)
+
+    def _reject_missing_items(self, call: Any) -> None:
+        """Raise `Fail` if a create or an update uses an item that the result of another step lacks."""
+        try:
+            problem = self._missing_items.describe(call) if call.action in (CREATE, UPDATE) else None
+        except ClusterError as error:
+            raise Retry(f"{NOT_STARTED}: cannot check its arguments: {error}") from error
+        if problem:
+            raise Fail(f"{NOT_STARTED}: {problem}")
 
     def _has_announced(self, call: Any) -> bool:
         earlier = self._outcomes.last_finished(call.key)
-        return bool(earlier and _is_older(earlier.before)) or has_found_object(self._cluster, call)
+        return bool(earlier and earlier.before.announcement) or announcement_of(self._cluster, call) is not None
 
-    def _run_step(self, step: Step[Any], ctx: Context, call: Any, before: Any, *, must_succeed: bool) -> Outcome:
-        """Run a step or its callback. With `must_succeed`, `read` cannot overrule an exception."""
+    def _has_timed_out(self, call: Any) -> bool:
+        """Return whether the cluster gave up on the previous attempt although its worker was not lost, and no user has seen that.
+
+        The events decide, because the attempt may still be running in another worker.
+        """
+        stack = find_stack(self._cluster, call)
+        events = stack.recent_events(resource=call.resource) if stack else ()
+        last = next((event for event in events if event.kind in ("unknown", "failed")), None)
+        if last is None or (last.kind, last.code) != ("unknown", "external"):
+            return False
+        return call.instance.endswith(f"-{last.instance}") and _SHUTDOWN_MESSAGE not in last.text
+
+    def _run_step(self, step: Step[Any], ctx: Context, call: Any, before: Before) -> Outcome:
+        """Run a step or its callback."""
         answer = work.Answer()
         arguments, previous_arguments, stored = (
             arguments_of(step, call, call.properties_json),
@@ -150,24 +191,18 @@ class Executor:
             elif not self._keep_unchanged(step, ctx, call, answer):
                 answer.made.CopyFrom(self._encode(step, call, step.call(step.function, ctx, arguments)))
         except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
-            failed = self._failed(step, ctx, call, error)._replace(before=before)
-            if failed.answer.failure.HasField("left"):
-                _inherit_origin(step, before, failed.answer.failure.left)
-            elif must_succeed and failed.answer.failure.effect == EFFECT_UNKNOWN:
-                # A probe would find the spared object, and report the changed arguments as applied.
-                failed.answer.failure.effect = EFFECT_NONE
-                failed.answer.failure.message += _UNAPPLIED_HINT
+            failed = self._failed(step, ctx, call, error, before)
             if not self._read_after_failure(step, ctx, call, failed, answer):
                 return failed
         self.errors.pop((call.stack, call.resource), None)
         return Outcome(answer, step)
 
-    def _not_started(self, step: Step[Any], call: Any, error: BaseException) -> Outcome:
+    def _not_started(self, step: Step[Any], call: Any, error: BaseException, prefix: str = OWNERSHIP_CHECK) -> Outcome:
         self._keep_error(call, error)
         failure = self._failure(step, call, error)
         failure.effect = EFFECT_NONE
-        if not failure.message.startswith(OWNERSHIP_CHECK):
-            failure.message = f"{OWNERSHIP_CHECK}: {failure.message}"
+        if not failure.message.startswith(prefix):
+            failure.message = f"{prefix}: {failure.message}"
         return Outcome(work.Answer(failure=failure), step)
 
     def _is_spared(self, step: Step[Any], ctx: Context, call: Any) -> bool:
@@ -182,42 +217,16 @@ class Executor:
             _log.warning("%s: not undone, because %s has the same object", call.resource, owner)
         return owner is not None
 
-    def _read_before_create(self, step: Step[Any], ctx: Context, call: Any) -> Any:
-        """Return an answer with the stateful object that a create finds and its origin, or None if the origin is unknown."""
-        if not (call.action == CREATE and step.read and spares_older_objects(step)):
-            return None
+    def _read_before_create(self, step: Step[Any], ctx: Context, call: Any) -> Before:
+        if not (call.action == CREATE and step.read):
+            return Before()
         # A read would now find the object of the earlier attempt.
-        if (earlier := self._outcomes.last_finished(call.key)) and earlier.before and not _has_object(earlier.before):
+        earlier = self._outcomes.last_finished(call.key)
+        if earlier and earlier.before.was_absent and not is_permanent(earlier.answer.failure):
             return earlier.before
-        arguments = arguments_of(step, call, call.properties_json)
-        try:
-            found = step.call(step.read, ctx, arguments)
-            if not _is_nothing(found) and takes_context(step.read):
-                # An object that is found only by its key belongs to an attempt in another worker.
-                unused_key = copy.copy(ctx)
-                unused_key.key = secrets.token_hex(16)
-                found = step.call(step.read, unused_key, arguments)
-        except (Interrupted, TimedOut):
-            # The worker has stopped `read`, so the call itself is over.
-            raise
-        except BaseException as error:  # noqa: BLE001 - `read` may depend on the step, for example on a service that it starts
-            _log.warning(
-                "%s: `read` raised %s before the step, so the object counts as new, and can be undone: %s",
-                call.resource,
-                type(error).__name__,
-                masked(call.stack, str(error)),
-            )
-            found = None
+        before = read_before_create(self._cluster, self._shared, step, ctx, call)
         _ensure_active(ctx)
-        if _is_nothing(found) or replaces_own_object(self._cluster, call):
-            return work.Answer(absent=work.Absent())
-        if may_be_leftover(self._cluster, call):
-            return None
-        made = self._encode(step, call, None)
-        with contextlib.suppress(TypeError, ValueError):
-            made = made if found is True else self._encode(step, call, found)
-        set_origin(made, Origin.SHARED if self._shared.is_created_by_flow(step, call) else Origin.REUSED)
-        return work.Answer(made=made)
+        return before
 
     def _keep_unchanged(self, step: Step[Any], ctx: Context, call: Any, answer: Any) -> bool:
         """Return whether an update needs no work, because only the expression of an argument has changed."""
@@ -229,29 +238,30 @@ class Executor:
         return True
 
     def _read_after_failure(self, step: Step[Any], ctx: Context, call: Any, failed: Outcome, answer: Any) -> bool:
-        """Return whether `read` finds the object of a failed create.
-
-        The cluster does not probe after a policy's last attempt, and another worker would not know that the object is older.
-        """
-        is_in_doubt = call.action == CREATE and failed.answer.failure.effect == EFFECT_UNKNOWN
-        if not ((step.retry_policy or _has_object(failed.before)) and step.read and is_in_doubt) or self.is_shutting_down:
+        """Return whether `read` finds the object of a failed create. The cluster does not probe after a policy's last attempt."""
+        is_in_doubt = failed.before.was_absent and failed.answer.failure.effect == EFFECT_UNKNOWN
+        if not (step.retry_policy and is_in_doubt) or self.is_shutting_down:
             return False
         with contextlib.suppress(Exception):
             if self._read(step, _cleanup_context(call, ctx), _create_probe(call), answer, has_failed=True) and answer.HasField("made"):
-                _accept_found_object(call, failed, answer)
+                _log_found_object(call, failed)
                 return True
         return False
 
-    def _failed(self, step: Step[Any], ctx: Context, call: Any, error: BaseException) -> Outcome:
+    def _failed(self, step: Step[Any], ctx: Context, call: Any, error: BaseException, before: Before) -> Outcome:
         self._keep_error(call, error)
-        failure = self._failure(step, call, error, ctx.partial_result)
+        is_repeatable = may_repeat(step, call, was_absent=before.was_absent)
+        failure = self._failure(step, call, error, ctx.partial_result, is_repeatable=is_repeatable)
         if names := outdated_defaults(step, call):
             failure.message += f"; the call received the original default of {names[0]}: for the current one, list that name in `secret`"
         is_interrupted = self.is_shutting_down or isinstance(error, (Interrupted, TimedOut))
-        is_probed = call.action == CREATE and failure.effect == EFFECT_UNKNOWN and not is_interrupted
-        if is_probed and _needs_result(step, _cleanup_context(call, ctx), _parse_json(call.properties_json, {})):
-            # Report no effect, to skip the probe. `read` cannot find the object without a result, and a probe that
-            # finds no object gives the retry a new idempotency key, which could create a duplicate.
+        if failure.HasField("left"):
+            before.pass_on_origin(step, failure.left)
+        elif call.action == CREATE and step.read and not before.was_absent and not is_interrupted:
+            # Report no effect, to skip the probe. An object that the probe found would not show that the step has succeeded,
+            # and a probe that finds no object gives the retry a new idempotency key, which could create a duplicate.
+            if before.finding is Finding.OLDER and failure.effect == EFFECT_UNKNOWN:
+                failure.message += "; the object existed before the step ran"
             failure.effect = EFFECT_NONE
         if call.action == DELETE and step.read and not is_interrupted and self._still_exists(step, ctx, call):
             # After an unknown effect, declaring the step again would finish the undo and run the step anew.
@@ -260,7 +270,7 @@ class Executor:
             # Nothing tells how far the undo got, so the next run must finish it instead of trusting the step's result. Outside a
             # rollback, the object may hold older data, and declaring the step again keeps it.
             failure.effect = EFFECT_UNKNOWN
-        return Outcome(work.Answer(failure=failure), step, is_interrupted)
+        return Outcome(work.Answer(failure=failure), step, is_interrupted, before, is_final=is_permanent(failure) and not is_repeatable)
 
     def _keep_error(self, call: Any, error: BaseException) -> None:
         if not isinstance(error, Pending):
@@ -279,26 +289,28 @@ class Executor:
             self._read(step, _cleanup_context(call, ctx), call, answer)
         return bool(answer.HasField("made"))
 
-    def _failure(self, step: Step[Any] | None, call: Any, error: BaseException, partial_result: Any = None) -> Any:
+    def _failure(
+        self, step: Step[Any] | None, call: Any, error: BaseException, partial_result: Any = None, *, is_repeatable: bool = True
+    ) -> Any:
         if not self.is_shutting_down or isinstance(error, Pending):
-            return to_failure(step, call, error, partial_result)
+            return to_failure(step, call, error, partial_result, is_repeatable=is_repeatable)
         # A cancelled step may raise any exception, which must not fail its flow. The next worker recovers the call as after a crash.
-        failure = to_failure(step, call, Interrupted("the worker shut down during the step"), partial_result)
+        failure = to_failure(step, call, Interrupted(_SHUTDOWN_MESSAGE), partial_result)
         if failure.effect == EFFECT_NONE:
             failure.effect = EFFECT_UNKNOWN
         return failure
 
-    def _create(self, step: Step[Any], ctx: Context, call: Any, before: Any, answer: Any) -> None:
-        """Run the step. If its result is unusable, undo the step immediately, because a later undo would lack the result."""
+    def _create(self, step: Step[Any], ctx: Context, call: Any, before: Before, answer: Any) -> None:
+        """Run the step. If its result cannot be stored, undo the step immediately, because a later undo would lack the result."""
         arguments = arguments_of(step, call, call.properties_json)
         result = step.call(step.function, ctx, arguments)
         try:
             answer.made.CopyFrom(self._encode(step, call, result, self._used_paths(call)))
         except (TypeError, ValueError) as error:
-            if undo := None if _has_object(before) else step.undo:
+            if undo := None if before.forbids_undo(step) else step.undo:
                 step.call(undo, _cleanup_context(call, ctx), arguments, result)
             raise Fail(f"cannot store the step's result{', so the step was undone' if undo else ''}: {error}") from error
-        _inherit_origin(step, before, answer.made)
+        before.pass_on_origin(step, answer.made)
 
     def _encode(self, step: Step[Any], call: Any, result: Any, paths: Iterable[tuple[str | int, ...]] = ()) -> Any:
         find_plain_indexes = functools.partial(plain_index_paths, self._cluster, call.stack, call.resource)
@@ -313,14 +325,15 @@ class Executor:
         if outcome and not outcome.answer.HasField("failure"):
             answer.MergeFrom(outcome.answer)
             return
-        if step.read and outcome and not outcome.is_interrupted:
+        # A create that was to be retried without a probe may since have run in another worker, so its outcome here is stale.
+        is_stale = outcome and call.lost == CREATE and not outcome.before.was_absent and not is_permanent(outcome.answer.failure)
+        if step.read and outcome and not outcome.is_interrupted and not is_stale:
             self._probe_after_failure(outcome, step, ctx, call, answer)
             return
         if step.read and self._read(step, ctx, call, answer):
-            with _retrying_requests():
-                if call.lost == CREATE and step.undo and step.stateful and _has_object(answer) and has_found_object(self._cluster, call):
-                    set_origin(answer.made, Origin.ADOPTED)
-            return
+            if call.lost != CREATE or not answer.HasField("made") or self._accept_after_interruption(step, call, answer):
+                return
+            answer.ClearField("made")
         # A repeated create of a removed step only recovers the result for `undo`.
         is_unrepeatable = not step.undo or (step.retry_policy is not None and step.retry_policy.attempts == 1)
         skips_repeat = call.lost == CREATE and step.lost == "again" and is_unrepeatable and self._is_removed(call)
@@ -332,6 +345,15 @@ class Executor:
         else:
             self._repeat_lost_call(step, ctx, call, answer)
 
+    def _accept_after_interruption(self, step: Step[Any], call: Any, answer: Any) -> bool:
+        """Return whether the object in `answer` ends an interrupted create, and record the origin of such an object."""
+        with _retrying_requests():
+            announcement = announcement_of(self._cluster, call)
+        if announcement and spares_older_objects(step):
+            set_origin(answer.made, Origin.ADOPTED)
+        # An older object does not show that the step has finished. That no longer matters once the step is removed.
+        return announcement != FOUND_MESSAGE or self._is_removed(call)
+
     def _is_removed(self, call: Any) -> bool:
         """Return whether a call's step is being rolled back or undone."""
         with _retrying_requests():
@@ -342,17 +364,18 @@ class Executor:
     def _probe_after_failure(self, outcome: Outcome, step: Step[Any], ctx: Context, call: Any, answer: Any) -> None:
         """Probe the object of a call that raised an exception in this worker."""
         failure = outcome.answer.failure
-        is_final = call.lost == CREATE and getattr(failure, "class") == PERMANENT
-        if not self._read(step, ctx, call, answer, has_failed=True, may_give_up=is_final):
-            # The step recorded no partial result, so assume that the object is absent.
+        is_final = call.lost == CREATE and is_permanent(failure)
+        is_conclusive = call.lost != CREATE or outcome.before.was_absent
+        if not (is_conclusive and self._read(step, ctx, call, answer, has_failed=True, may_give_up=is_final)):
+            # The step recorded no partial result, so it has no object that is known to be its own.
             answer.absent.SetInParent()
         # An object that has vanished during an update is created again, whatever the update raised.
         if call.lost != CREATE and not answer.made.differences:
             return
         if call.lost == CREATE and answer.HasField("made"):
             self._permanent_failures.pop(_failure_key(call), None)
-            _accept_found_object(call, outcome, answer)
-        elif getattr(failure, "class") == PERMANENT:
+            _log_found_object(call, outcome)
+        elif call.lost != DELETE and is_permanent(failure):
             self._permanent_failures[_failure_key(call)] = outcome
 
     def _read(self, step: Step[Any], ctx: Context, call: Any, answer: Any, *, has_failed: bool = False, may_give_up: bool = False) -> bool:
@@ -376,13 +399,13 @@ class Executor:
             if isinstance(error, (TypeError, AttributeError)) and is_result_lost and step.takes_result(step.read):
                 return False
             failure = self._failure(step, call, error)
-            if may_give_up and getattr(failure, "class") == PERMANENT and not failure.pending:
+            if may_give_up and is_permanent(failure) and not failure.pending:
                 reason = masked(call.stack, failure.message)
                 _log.warning("%s: `read` failed after the step, so any object of the step remains: %s", call.resource, reason)
                 return False
             raise
         # A search without matches does not prove that a step has completed.
-        is_empty = _is_nothing(found) if has_failed else isinstance(found, (list, tuple)) and not found
+        is_empty = is_nothing(found) if has_failed else isinstance(found, (list, tuple)) and not found
         if found is None or found is False or (is_empty and is_result_lost):
             answer.absent.SetInParent()
             return True
@@ -415,26 +438,33 @@ class Executor:
         lost.action = call.lost
         if call.lost == CREATE and (step.lost == "undo" or not call.properties_json):
             # The cluster probes twice before it accepts that an object is absent, so undo only on the first probe.
-            if step.undo and call.key not in self._undone_keys:
+            if step.undo and call.key not in self._undone_keys and not self._may_be_older(step, call):
                 step.call(step.undo, ctx, _parse_json(call.properties_json, {}), None)
                 self._undone_keys[call.key] = None
             answer.absent.SetInParent()
             return
-        outcome = self._run_once(step, ctx, lost)
+        earlier = self._outcomes.last_finished(call.key)
+        outcome = earlier if earlier and earlier.is_final and earlier.definition is step else self._run_once(step, ctx, lost)
+        if outcome.is_final:
+            self._permanent_failures[_failure_key(call)] = outcome
         if not outcome.answer.HasField("failure"):
             answer.MergeFrom(outcome.answer)
-        elif (outcome.is_interrupted and ctx.partial_result is None) or outcome.answer.failure.pending:
+        elif (outcome.is_interrupted and not outcome.is_final and ctx.partial_result is None) or outcome.answer.failure.pending:
             # The outcome is still unknown. Fail the probe, so that the next probe repeats the call with the same key.
             answer.failure.CopyFrom(outcome.answer.failure)
             answer.failure.effect = EFFECT_NONE
         elif call.lost == CREATE:
-            if ctx.partial_result is not None and step.undo and not _has_object(outcome.before):
+            if ctx.partial_result is not None and step.undo and not outcome.before.forbids_undo(step):
                 step.call(step.undo, _cleanup_context(call, ctx), _parse_json(call.properties_json, {}), ctx.partial_result)
             # Report the object as absent, so that the cluster issues a normal create, which reports the failure.
             answer.absent.SetInParent()
         else:
             answer.made.CopyFrom(self._encode(step, call, stored_result(call)))
             self._report_difference(step, answer)
+
+    def _may_be_older(self, step: Step[Any], call: Any) -> bool:
+        with _retrying_requests():
+            return step.read is not None and spares_older_objects(step) and announcement_of(self._cluster, call) is not None
 
     def _report_difference(self, step: Step[Any], answer: Any) -> None:
         """Report a difference, so that the cluster runs the step again."""
@@ -454,38 +484,14 @@ def _create_probe(call: Any) -> Any:
     return probe
 
 
-def _accept_found_object(call: Any, failed: Outcome, answer: Any) -> None:
-    """Count a failed create as complete."""
-    failure = failed.answer.failure
-    _log.warning("%s: `read` found the object, although the step raised %s", call.resource, masked(call.stack, failure.message))
-    if _has_object(failed.before):
-        set_origin(answer.made, Origin.ADOPTED if _is_older(failed.before) else Origin.SHARED)
-
-
-def _inherit_origin(step: Step[Any], before: Any, made: Any) -> None:
-    """Give a step's object the origin of the object that preceded the step, unless `undo` can tell the two apart."""
-    if not _has_object(before):
-        return
-    found, result = json.loads(before.made.attributes_json), json.loads(made.attributes_json)["result"]
-    if not step.takes_result(step.undo) or found["result"] is None or is_equivalent(found["result"], result):
-        set_origin(made, origin_in(found))
-
-
-def _has_object(answer: Any) -> bool:
-    return answer is not None and answer.HasField("made")
-
-
-def _is_older(answer: Any) -> bool:
-    return _has_object(answer) and origin_in(json.loads(answer.made.attributes_json)).is_older
+def _log_found_object(call: Any, failed: Outcome) -> None:
+    reason = masked(call.stack, failed.answer.failure.message)
+    _log.warning("%s: `read` found the new object, although the step raised %s", call.resource, reason)
 
 
 def _ensure_active(ctx: Context) -> None:
     if ctx.cancelled:
         raise Retry("the step did not start, because its call ended during `read`")
-
-
-def _is_nothing(found: Any) -> bool:
-    return found is None or (isinstance(found, (list, tuple, set, dict, str, bytes, int)) and not found)
 
 
 @contextlib.contextmanager
@@ -500,18 +506,9 @@ def _parse_json(text: str, default: Any) -> Any:
     return json.loads(text) if text else default
 
 
-def _needs_result(step: Step[Any], ctx: Context, arguments: Any) -> bool:
-    """Return whether the step's `read` function cannot work without the step's result."""
-    if not step.read or not step.takes_result(step.read):
-        return False
-    try:
-        step.call(step.read, ctx, arguments, None)
-    except BaseException as error:  # noqa: BLE001 - other errors are reported when the cluster probes
-        return isinstance(error, (TypeError, AttributeError))
-    return False
-
-
 def _failure_key(call: Any) -> tuple[str, bytes]:
+    if DELETE in (call.action, call.lost):
+        return call.instance, b""
     return call.instance, hashlib.sha256(call.properties_json.encode()).digest()
 
 

@@ -11,12 +11,12 @@ if TYPE_CHECKING:
     from anneal._cluster import Cluster
 
 ItemPath = tuple[str | int, ...]
-# Flows that are never awaited do not remove their entries. After an eviction, a missing item fails the step that uses it.
+# Flows that are never awaited do not remove their entries. After an eviction, a flow is served as by another process.
 _MAX_FLOWS = 10_000
 
 #: Flows being awaited on a terminal, each with the steps that have printed progress. Progress is printed immediately.
 WATCHED_FLOWS: dict[str, set[str]] = {}
-#: Paths into each step's result that other steps use, by flow and step. A step fails if its result lacks one.
+#: Paths into each step's result that other steps use, by flow and step.
 USED_PATHS: BoundedDict[tuple[Cluster, str], dict[str, set[ItemPath]]] = BoundedDict(_MAX_FLOWS)
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from anneal._stacks._stack import StackClient, find_stack
 
-from ._failures import OWNERSHIP_CHECK
+from ._failures import NOT_STARTED, OWNERSHIP_CHECK
 
 if TYPE_CHECKING:
     from anneal._cluster import Cluster
@@ -16,18 +16,27 @@ if TYPE_CHECKING:
 #: A create that finds an object first answers `Pending` with this message, and runs the step in its next attempt. The resulting
 #: event is the only record that survives a crash during the step, so this text is durable.
 FOUND_MESSAGE = f"{OWNERSHIP_CHECK}: the object already exists"
-#: The remark of an undo that was skipped. The flow's error lists the steps whose deletion event has this remark.
-SPARED_REMARK = "`read` found the object before the step ran"
+#: Like `FOUND_MESSAGE`, for a create whose `read` raised an exception. This text is durable too.
+UNREADABLE_MESSAGE = f"{OWNERSHIP_CHECK}: cannot tell whether the object already exists"
+# Events store this text, by which the flow's error lists the steps whose undo was skipped.
+_SPARED_MARKER = "`read` found the object before the step ran"
+#: The remark of an undo that was skipped.
+SPARED_REMARK = f"{_SPARED_MARKER}, or raised an exception at that time"
 
 
 def spares_older_objects(step: Step[Any]) -> bool:
-    """Return whether a step's `undo` is skipped for an object that `read` returned before the step."""
+    """Return whether a step's `undo` is skipped for an object that may be older than the step."""
     return step.undo is not None and step.stateful and not step.undo_existing
 
 
 def is_spared(event: Any) -> bool:
     """Return whether an event records that a step was removed without its `undo`."""
-    return event.code == "instance_deleted" and SPARED_REMARK in event.arguments.get("remark", "")
+    return event.code == "instance_deleted" and _SPARED_MARKER in event.arguments.get("remark", "")
+
+
+def is_announcement(event: Any) -> bool:
+    """Return whether an event only records the finding of a preliminary read."""
+    return FOUND_MESSAGE in event.text or UNREADABLE_MESSAGE in event.text
 
 
 def replaces_own_object(cluster: Cluster, call: Any) -> bool:
@@ -35,47 +44,39 @@ def replaces_own_object(cluster: Cluster, call: Any) -> bool:
     stack = find_stack(cluster, call)
     if not (stack and (resource := stack.resource(call.resource)) and resource.deposed):
         return False
-    return not {item.instance for item in resource.deposed} <= _instances_that_found_objects(stack, call)
+    return not {item.instance for item in resource.deposed} <= _announcements(stack, call).keys()
 
 
-def has_found_object(cluster: Cluster, call: Any) -> bool:
-    """Return whether the cluster has recorded that a create found an object before its step started."""
+def announcement_of(cluster: Cluster, call: Any) -> str | None:
+    """Return `FOUND_MESSAGE` or `UNREADABLE_MESSAGE`, if the cluster stored one before the step of a create started."""
     stack = find_stack(cluster, call)
-    return stack is not None and _instance(call) in _instances_that_found_objects(stack, call)
+    return _announcements(stack, call).get(_instance(call)) if stack else None
 
 
-def may_be_leftover(cluster: Cluster, call: Any) -> bool:
-    """Return whether an earlier attempt at a create found no object, ran the step, and raised an exception."""
+def attempts_without_object(cluster: Cluster, call: Any) -> list[Any]:
+    """Return the events of the earlier attempts at a create that found no object, ran the step, and raised an exception."""
     stack = find_stack(cluster, call)
     events = stack.recent_events(resource=call.resource) if stack else ()
     attempts = itertools.takewhile(lambda event: event.kind not in ("created", "instance_deleted"), events)
-    errors = [event.text for event in attempts if event.kind in ("failed", "retrying") and event.code == "external" and not event.instance]
-    return any(OWNERSHIP_CHECK not in text for text in errors) and not any(FOUND_MESSAGE in text for text in errors)
+    errors = [event for event in attempts if event.kind in ("failed", "retrying") and event.code == "external" and not event.instance]
+    if any(map(is_announcement, errors)):
+        return []
+    return [event for event in errors if OWNERSHIP_CHECK not in event.text and NOT_STARTED not in event.text]
 
 
-def _instances_that_found_objects(stack: StackClient, call: Any) -> set[int]:
-    """Attribute each `FOUND_MESSAGE` event, which names no instance, to the next new instance of the resource."""
-    has_found: dict[int, bool] = {}
-    is_announced = False
+def _announcements(stack: StackClient, call: Any) -> dict[int, str]:
+    """Attribute each announcement, whose event names no instance, to the next new instance of the resource."""
+    messages: dict[int, str | None] = {}
+    latest = None
     for event in reversed(list(stack.recent_events(resource=call.resource))):
-        if FOUND_MESSAGE in event.text:
-            is_announced = True
-        elif event.instance not in (0, _instance(call), *has_found):
-            has_found[event.instance], is_announced = is_announced, False
-    has_found[_instance(call)] = is_announced
-    return {instance for instance, found in has_found.items() if found}
+        if is_announcement(event):
+            latest = FOUND_MESSAGE if FOUND_MESSAGE in event.text else UNREADABLE_MESSAGE
+        elif event.instance not in (0, _instance(call), *messages):
+            messages[event.instance] = latest
+            latest = None
+    messages[_instance(call)] = latest
+    return {instance: message for instance, message in messages.items() if message}
 
 
 def _instance(call: Any) -> int:
     return int(call.instance.rpartition("-")[2])
-
-
-def changes_older_object(cluster: Cluster, call: Any) -> bool:
-    """Return whether a create applies edited arguments to an object that its predecessor's undo has spared."""
-    stack = find_stack(cluster, call)
-    if not (stack and _instances_that_found_objects(stack, call) - {_instance(call)}):
-        return False
-    settled_revision = stack.show().settled_revision
-    settled = stack.load_if_retained(settled_revision).resources.get(call.resource) if settled_revision else None
-    declared = stack.load_for_matching().resources.get(call.resource)
-    return bool(settled and declared and settled.get("properties") != declared.get("properties"))

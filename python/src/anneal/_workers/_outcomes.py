@@ -7,6 +7,8 @@ from collections import OrderedDict
 from concurrent.futures import Future
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ._preliminary_read import Before
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -21,8 +23,10 @@ class Outcome(NamedTuple):
     answer: Any
     definition: object
     is_interrupted: bool = False
-    before: Any = None
-    """For a failed create, the answer of the `read` that preceded the first attempt, if any."""
+    before: Before = Before()
+    """For a failed create, the result of the `read` that preceded the step."""
+    is_final: bool = False
+    """Whether the call failed, may have had an effect, and must not be repeated until a user asks for that."""
 
 
 class OutcomeCache:

@@ -53,11 +53,11 @@ def encode_result(
     partial: bool = False,
     find_plain_indexes: Callable[[], Iterable[tuple[Any, ...]]] = tuple,
 ) -> Any:
-    """Return the message that stores a result, which must contain the `paths` that other steps use.
+    """Return the message that stores a result. `paths` are the items that other steps are known to use.
 
     Raises:
         TypeError: The result has an unsupported type.
-        ValueError: The result is too large, or lacks a path.
+        ValueError: The result is too large.
 
     """
     if isinstance(result, Stored):
@@ -72,11 +72,10 @@ def encode_result(
         if _is_same_value(data, stored.data, step.result_hint):
             return _message(call.known.attributes_json)
         data = _keep_unchanged(data, stored.data)
-    for path in paths:
-        _prepare_path(data, path)
     # `find_plain_indexes` may send a request to the cluster, so skip the call unless the result contains a tuple.
-    for path in find_plain_indexes() if _has_tuple(data) else ():
-        with contextlib.suppress(ValueError):
+    for path in (*paths, *find_plain_indexes()) if _has_tuple(data) else ():
+        # A missing item fails the step that uses it.
+        with contextlib.suppress(LookupError):
             _prepare_path(data, path)
     data = _within_limit(data, call)
     # Expose the keys of a dictionary as attributes, so that templates can reference them by name.
@@ -106,14 +105,11 @@ def _has_tuple(data: Any) -> bool:
 
 
 def _prepare_path(data: Any, path: tuple[Any, ...]) -> None:
-    """Ensure that another step can select `path` in a result, or raise `ValueError`."""
+    """Remove the marker of each tuple in which `path` has a `PlainIndex`. Raise `LookupError` if an item is missing."""
     for part in path:
         if isinstance(part, PlainIndex) and isinstance(data, list):
             data[:] = split_sequence(data)[0]
-        try:
-            data = select(data, (part,))
-        except LookupError as error:
-            raise ValueError(f"another step uses {error.args[0]}") from None
+        data = select(data, (part,))
 
 
 def _within_limit(data: Any, call: Any) -> Any:

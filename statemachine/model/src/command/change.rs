@@ -195,6 +195,9 @@ pub struct StackOptions {
     pub timeout_ms: Option<u64>,
     /// The default drift policy for the stack's resources.
     pub drift: DriftPolicy,
+    /// Whether a user has chosen `heal` for this stack of templates. Without that choice, `Heal` is
+    /// only the default, which users know as `repair`, and recreates no stateful object.
+    pub recreates_missing: bool,
     /// Interval between drift checks of each instance, in milliseconds. Zero disables the checks.
     pub observe_interval_ms: u64,
     /// Maximum number of concurrent actions, enforced by the dispatcher. If `None`, only engine
@@ -223,6 +226,9 @@ pub struct StackOptions {
     pub reviews_when_out_of_date: bool,
     /// Whether a configuration's plans permit one replacement of each create that is lost.
     pub replaces_lost_creates: bool,
+    /// Whether a caller whose role is limited to namespaces wrote part of the stack's source. Until
+    /// the namespace has a policy, all work for such a stack is restricted.
+    pub has_limited_author: bool,
 }
 
 impl StackOptions {
@@ -249,6 +255,7 @@ impl Default for StackOptions {
             on_failure: OnFailure::Continue,
             timeout_ms: None,
             drift: DriftPolicy::Heal,
+            recreates_missing: false,
             observe_interval_ms: 5 * 60 * 1000,
             parallelism: None,
             protect: false,
@@ -261,6 +268,7 @@ impl Default for StackOptions {
             source: None,
             reviews_when_out_of_date: false,
             replaces_lost_creates: false,
+            has_limited_author: false,
         }
     }
 }

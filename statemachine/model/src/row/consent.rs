@@ -66,6 +66,8 @@ pub struct StackConsent {
     pub planned_at: u64,
     /// The log index of the stack's latest drift repair or refresh of a read-only resource. An
     /// automatic change can use an approval only if the approval is at least this recent.
+    ///
+    /// Under permits, only a repair that starts during an unfinished plan is recorded.
     pub drifted_at: u64,
     /// The number of objects that were recently found missing, per provider.
     pub vanished: Vec<VanishCount>,

@@ -303,7 +303,7 @@ pub(super) fn to_failed_attempt(failure: &Failure) -> FailedAttempt {
 /// Returns the class that decides whether the failed action is retried.
 ///
 /// A create that left an object behind is not repeated, unless the type makes repeated creates
-/// safe. A template retries its other actions even if the provider would end them.
+/// safe. A template retries its other actions even if a plugin would end them.
 fn classify(
     state: &State,
     id: InstanceId,
@@ -321,6 +321,13 @@ fn classify(
         }
         // The retry of an update that could not be repeated would find nothing to change, and succeed.
         Action::Update if failure.partially_applied && is_plugin_call(state, id) => failure.class,
+        Action::Update | Action::Delete
+            if !failure.before_effect
+                && state.has(Feature::UnrepeatableCalls)
+                && !is_plugin_type(state.type_name_of(id)) =>
+        {
+            failure.class
+        }
         Action::Update | Action::Delete
             if failure.class == ErrorClass::Final
                 && stack.row.semantics().retries_final_failures =>

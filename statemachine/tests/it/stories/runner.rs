@@ -614,6 +614,7 @@ impl ScenarioRunner {
             }
             "transient" => failure(ErrorClass::Transient, true, false),
             "final" => failure(ErrorClass::Final, true, false),
+            "final_half_way" => failure(ErrorClass::Final, false, true),
             "pending" => failure(ErrorClass::Pending, true, false),
             "permanent" => failure(ErrorClass::Permanent, true, false),
             "half_way" | "unproven" => match failure(ErrorClass::Permanent, false, true) {

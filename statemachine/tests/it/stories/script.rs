@@ -8,7 +8,8 @@
 //! - `!after_NAME` for a dependency without a reference, and `!on_HOST` for a placement.
 //! - Policies: `!protect`, `!delete_first`, `!create_first`, `!retain`, `!was_NAME` (previous
 //!   name), `!at_HOOK`, `!no_replace`, `!no_update`, `!renewed`, `!stateless`, `!read_only`,
-//!   `!ignoring`, `!opt_in` (allows destructive repairs), and `!off` (the condition is false).
+//!   `!ignoring`, `!heal`, `!opt_in` (allows destructive repairs), and `!off` (the condition is
+//!   false).
 
 use anneal_statemachine::command::{
     Blob, Consent, Definition, DeletionPolicy, Difference, DriftPolicy, ExistingObject, Hook,
@@ -49,6 +50,8 @@ pub(crate) fn traits(type_name: &str) -> TypeTraits {
             lag_ms: 2000,
             ..plain
         },
+        // A built-in type. Names without `::` count as the types of plugins.
+        "Anneal::Command" => plain,
         "blind" => TypeTraits {
             can_probe: false,
             ..plain
@@ -89,8 +92,18 @@ pub(crate) fn traits(type_name: &str) -> TypeTraits {
 pub(crate) const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// All resource types available in scenarios.
-pub(crate) const TYPES: [&str; 11] = [
-    "blind", "by_id", "external", "fenced", "file", "kept", "plain", "server", "step", "task",
+pub(crate) const TYPES: [&str; 12] = [
+    "Anneal::Command",
+    "blind",
+    "by_id",
+    "external",
+    "fenced",
+    "file",
+    "kept",
+    "plain",
+    "server",
+    "step",
+    "task",
     "value",
 ];
 
@@ -137,6 +150,7 @@ fn resource(text: &str) -> SetResource {
             "no_update" => policy.restricted.update = true,
             "stateless" => policy.stateful = Some(false),
             "ignoring" => policy.ignore_changes = vec!["/size".into()],
+            "heal" => policy.drift = Some(DriftPolicy::Heal),
             "read_only" => policy.read_only = true,
             "opt_in" => policy.allow_destructive_repair = Some(true),
             "renewed" => policy.always_update = true,
@@ -249,11 +263,10 @@ pub(crate) fn difference(default_consent: Consent, words: &[&str]) -> Difference
         } else if *word == "suspend" {
             difference.action = Some(StackAction::Suspend);
         } else if let Some(value) = word.strip_prefix("drift=") {
-            difference
-                .options
-                .get_or_insert_with(StackOptions::default)
-                .drift = match value {
-                "heal" => DriftPolicy::Heal,
+            let options = difference.options.get_or_insert_with(StackOptions::default);
+            options.recreates_missing = value == "heal";
+            options.drift = match value {
+                "heal" | "repair" => DriftPolicy::Heal,
                 "report" => DriftPolicy::Report,
                 other => panic!("unknown `drift` value `{other}` in scenario"),
             };

@@ -342,7 +342,7 @@ pub(super) async fn send(
     let mut submission = Submission::new(verb, name.clone(), Text::new("chaos.json", text));
     submission.request_id = request.clone();
     submission.base_revision = base;
-    submission.options.observe_interval_ms = Some(OBSERVE_MS);
+    heal_often(&mut submission);
     let reply = client.submit(&submission).await?;
     Ok(Outcome::Ok {
         stack_id: reply.stack_id,
@@ -350,6 +350,12 @@ pub(super) async fn send(
         changed: reply.changed,
         index: reply.index,
     })
+}
+
+/// Makes the stack repair all drift soon, including the objects that a fault has deleted.
+pub(super) fn heal_often(submission: &mut Submission) {
+    submission.options.set_drift(v1::DriftPolicy::Heal);
+    submission.options.observe_interval_ms = Some(OBSERVE_MS);
 }
 
 pub(super) fn ok(reply: v1::ChangeReply) -> Outcome {
@@ -396,7 +402,7 @@ pub(super) async fn submit_once(
     let name = StackName::new(stack);
     let text = template(content, stack, outside);
     let mut submission = Submission::up(name, "chaos.json", text);
-    submission.options.observe_interval_ms = Some(OBSERVE_MS);
+    heal_often(&mut submission);
     client.submit(&submission).await
 }
 

@@ -20,7 +20,7 @@ use super::{
     finish::lock,
     history::{Outcome, StackRequest},
     inventory_checks::expected_objects,
-    load::OBSERVE_MS,
+    load::heal_often,
     operator::Situation,
     record::{ClientAction, ClientOperation, now_ns, summarize, values},
     run::{HANG_GUARD, POLL_INTERVAL, Run},
@@ -236,7 +236,7 @@ impl Run {
                 Some(content) => {
                     let text = template(content, stack, &self.outside);
                     let mut submission = Submission::up(name, "chaos.json", text);
-                    submission.options.observe_interval_ms = Some(OBSERVE_MS);
+                    heal_often(&mut submission);
                     let more = SubmitOptions {
                         adopt: true,
                         ..SubmitOptions::default()

@@ -70,6 +70,8 @@ class Site:
 
     def anneal(self, *arguments: str) -> int:
         env = self.members.env | {"HOME": str(self.directory), "ANNEAL_ENDPOINTS": self.members.endpoints()}
+        # Only the members sign requests, each with its own key.
+        del env["AWS_ACCESS_KEY_ID"]
         with (self.directory / "commands.log").open("a") as log:
             print("$ anneal", *arguments, file=log, flush=True)
             command = [self.members.anneal, *arguments]

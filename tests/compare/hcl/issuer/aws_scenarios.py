@@ -79,7 +79,7 @@ def role_for_each_phase_in_two_accounts(cluster: SecureCluster) -> None:
         team.run("plan", STACK, "--detailed-exitcode", code=2)
         expect_phases(aws, team, "plan", "plan")
         team.run("apply", STACK, "--yes", NO_CHECKS)
-        expect_phases(aws, team, "apply", "plan", "apply")
+        expect_phases(aws, team, "apply", "apply")
         applied[account] = f"first in {account}"
         expect(parameters(aws), applied, "the parameters")
 

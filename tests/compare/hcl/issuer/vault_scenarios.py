@@ -69,7 +69,7 @@ def life_of_a_stack(cluster: SecureCluster) -> None:
     web.run("plan", "app", "--detailed-exitcode", code=2)
     expect_requester(expect_phases(vault, "plan", "plan"), "web-operator")
     web.run("apply", "app", "--yes", NO_CHECKS)
-    expect_requester(expect_phases(vault, "apply", "plan", "apply"), "web-operator")
+    expect_requester(expect_phases(vault, "apply", "apply"), "web-operator")
     expect(vault.value("web/app"), "alice in 10.1.0.0/16", "the applied secret")
 
     web.run("stack", "check", "app", "--wait", "--detailed-exitcode")
@@ -83,7 +83,7 @@ def life_of_a_stack(cluster: SecureCluster) -> None:
     # The remaining commands cannot use the checkout.
     (web.directory / "app").rename(cluster.directory / "removed")
     web.run("apply", "--stored", "--stack=app", "--yes")
-    expect_phases(vault, "stored apply", "plan", "apply")
+    expect_phases(vault, "stored apply", "apply")
     expect(vault.value("web/app"), "alice in 10.2.0.0/16", "the secret after the stored apply")
 
     web.run("stack", "delete", "app", "--wait")
@@ -140,7 +140,7 @@ def plans_and_other_namespaces_are_refused(cluster: SecureCluster) -> None:
     expect_text(shop.run("apply", "app", "--yes", code=1), 'claim "sub" does not match')
     activity = vault.take_activity()
     logins = {(it.claims["sub"], bool(it.error)) for it in activity.logins}
-    expect(logins, {(subject("shop", "app", "plan"), True)}, "the logins of another namespace")
+    expect(logins, {(subject("shop", "app", "apply"), True)}, "the logins of another namespace")
     expect(activity.accesses, [], "its requests")
 
 
@@ -156,7 +156,7 @@ def exported_files_and_rotation(cluster: SecureCluster) -> None:
     web = add_team(cluster, vault, "web")
     add_app(web)
     web.run("apply", "app", "--yes", NO_CHECKS)
-    expect_phases(vault, "apply", "plan", "apply")
+    expect_phases(vault, "apply", "apply")
 
     def expect_plan_with(key: str, step: str) -> None:
         web.run("plan", "app", "--detailed-exitcode")
@@ -210,7 +210,7 @@ def long_apply_survives_rotation_and_host_loss(cluster: SecureCluster) -> None:
     apply.result()
 
     expect([vault.value(f"web/step-{it + 1}") for it in range(STEPS)], ["second"] * STEPS, "the secrets")
-    activity = expect_phases(vault, "long apply", "plan", "apply", stack="steps")
+    activity = expect_phases(vault, "long apply", "apply", stack="steps")
     expect_requester(activity, "web-operator")
     keys = {it.claims["jti"]: it.key_id for it in activity.logins}
     tokens = {it.path: it.token_id for it in activity.accesses if it.is_write and it.path.startswith("secret/data/")}

@@ -116,14 +116,14 @@ def reader_first(lab: Lab, start_backend: StartBackend) -> None:
     estate.app.move()
     estate.expect_change_to_reach_app()
     # Without publishing, the backend's copy becomes stale, and `app` must read the stack instead.
-    estate.network.move()
+    estate.network.move("-publish-state=false")
     estate.expect_change_to_reach_app()
 
 
 def writer_first(lab: Lab, start_backend: StartBackend) -> None:
     estate = Estate(lab, start_backend)
     for directory in (estate.network, estate.app):
-        directory.move("-publish-state")
+        directory.move()
         estate.expect_change_to_reach_app()
     for directory in (estate.network, estate.app):
         directory.move_back()
@@ -136,7 +136,7 @@ def workspace(lab: Lab, start_backend: StartBackend) -> None:
     network.run("workspace", "new", "staging")
     estate.edit_network()
     network.run(*APPLY)
-    network.move("-publish-state")
+    network.move()
 
     cidr = estate.edit_network()
     network.run(*APPLY)
@@ -149,7 +149,7 @@ def workspace(lab: Lab, start_backend: StartBackend) -> None:
 def lock_and_foreign_write(lab: Lab, start_backend: StartBackend) -> None:
     estate = Estate(lab, start_backend)
     network = estate.network
-    network.move("-publish-state")
+    network.move()
 
     before = network.published()
     with estate.locked_network():

@@ -12,7 +12,7 @@ from services import Response
 
 # None of these creates is idempotent at the API, so a repeated call would be counted.
 OBJECTS = {"Vpc": 2, "Subnet": 4, "NetworkInterface": 4}
-SWITCH = ("-import-state", "-publish-state")
+SWITCH = ("-import-state",)
 
 
 def terragrunt(lab: Lab, directory: Path, *arguments: str, codes: tuple[int, ...] = (0,)) -> str:
@@ -121,7 +121,7 @@ def switch(lab: Lab) -> None:
     refusal = terragrunt(lab, staging, "--all", "--", "apply", *SWITCH, codes=(1,))
     expect_text(refusal, "--start-empty instead of --import-state")
     expect(calls(lab, "Create")["NetworkInterface"], 0, "creates of an import")
-    start = ("apply", "-auto-approve", "-start-empty", "-publish-state")
+    start = ("apply", "-auto-approve", "-start-empty")
     terragrunt(lab, staging / "app", "--", *start)
     terragrunt(lab, staging, "--all", "--", "apply", *SWITCH)
     expect(len(lab.query("stack", "list")), 3, "stacks")

@@ -2,7 +2,6 @@
 
 mod aws;
 mod churn;
-mod disk;
 mod figure;
 mod hung;
 mod repository;
@@ -28,13 +27,13 @@ pub struct Flags {
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "waiting,hung,aws,churn,disk,repository,repository-aws"
+        default_value = "waiting,hung,aws,churn,repository,repository-aws"
     )]
     only: Vec<Scenario>,
-    /// Number of roots in `churn`, `disk` and `repository`; `repository-aws` has at most 20
+    /// Number of roots in `churn` and `repository`; `repository-aws` has at most 20
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u16).range(1..))]
     roots: u16,
-    /// Number of jobs that run at a time in `churn` and `disk`, and while stacks are created
+    /// Number of jobs that run at a time in `churn`, and while stacks are created
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..))]
     runners: u16,
     /// Duration of `churn`
@@ -70,8 +69,6 @@ enum Scenario {
     Aws,
     /// Random jobs, with a rolling restart and a lost host
     Churn,
-    /// The disk usage of roots with provisioners in a large repository
-    Disk,
     /// `plan --all`, against a single plan and against OpenTofu
     Repository,
     /// `plan --all` against OpenTofu, with the AWS provider
@@ -99,7 +96,6 @@ impl Scenario {
             Self::Hung => hung::roots(),
             Self::Aws => Vec::new(),
             Self::Churn => Root::mixed(flags.roots.into()),
-            Self::Disk => disk::roots(flags.roots.into()),
             Self::Repository => repository::roots(flags.roots),
             Self::RepositoryAws => repository::aws_roots(flags),
         }
@@ -107,9 +103,6 @@ impl Scenario {
 
     fn measure(self, flags: &Flags, mut settings: Settings) -> Vec<Figure> {
         settings.roots = self.roots(flags);
-        if self == Self::Disk {
-            settings.code_bytes = disk::REPOSITORY_BYTES;
-        }
         let fleet = Fleet::start(settings);
         // These scenarios first edit their roots, and then apply them with `--all`.
         if !matches!(self, Self::Repository | Self::RepositoryAws) {
@@ -120,7 +113,6 @@ impl Scenario {
             Self::Hung => hung::measure(&fleet),
             Self::Aws => aws::measure(&fleet, flags),
             Self::Churn => churn::measure(&fleet, flags),
-            Self::Disk => disk::measure(&fleet, flags),
             Self::Repository => repository::measure(&fleet, flags),
             Self::RepositoryAws => repository::measure_aws(&fleet, flags),
         };

@@ -49,8 +49,6 @@ pub struct Settings {
     pub flags: Vec<String>,
     /// The roots to generate.
     pub roots: Vec<Root>,
-    /// The size of the repository's files that no root reads.
-    pub code_bytes: usize,
 }
 
 /// A running cluster, which threads can share. Dropping the fleet kills its hosts. After a panic,
@@ -107,7 +105,7 @@ impl Fleet {
             variables: installation.clone(),
         };
         let mut fleet = Self {
-            repository: Repository::generate(&path("origin"), settings.roots, settings.code_bytes),
+            repository: Repository::generate(&path("origin"), settings.roots),
             cloud: Cloud::start(&runtime, &path("cloud.jsonl")),
             gate: Gate::start(),
             hosts: Mutex::new(HostGroup::new(image, dir.path(), credentials.variables())),

@@ -10,7 +10,7 @@ use std::{
     sync::{Mutex, MutexGuard},
 };
 
-use anneal_test_harness::{SeededRng, cloud::Object};
+use anneal_test_harness::cloud::Object;
 
 use self::root::Values;
 pub use self::root::{Edit, Root};
@@ -21,9 +21,6 @@ const ORIGIN: &str = "https://git.test/acme/infrastructure.git";
 const MODULE: &str = "modules/service";
 /// Fails without the job's credentials, and generates a file.
 const BUILD_SCRIPT: &str = "set -eu\n: \"$REHEARSAL_TOKEN\"\nsleep 0.2\necho \"$1\" >build.txt\n";
-/// The size of a file of application code. A repository of 30 MB has 3,000 such files.
-const CODE_FILE_BYTES: usize = 10_000;
-const CODE_FILES_PER_DIRECTORY: usize = 50;
 
 /// The content of the newest commit.
 #[derive(Debug, Default)]
@@ -42,8 +39,8 @@ pub struct Repository {
 }
 
 impl Repository {
-    /// Commits `roots`, their shared module, and `code_bytes` of files that no root reads.
-    pub(crate) fn generate(dir: &Path, roots: Vec<Root>, code_bytes: usize) -> Self {
+    /// Commits `roots` and their shared module.
+    pub(crate) fn generate(dir: &Path, roots: Vec<Root>) -> Self {
         let repository = Self {
             dir: dir.to_owned(),
             roots,
@@ -65,7 +62,6 @@ impl Repository {
             }
             repository.write_values(root, Values::default());
         }
-        repository.write_code(code_bytes);
         git(dir, &["init", "--initial-branch=main"]);
         repository.commit(".");
         repository
@@ -165,16 +161,6 @@ impl Repository {
     }
 
     /// Writes random bytes, so that neither compression nor equal files hide the size.
-    fn write_code(&self, bytes: usize) {
-        let mut rng = SeededRng::from_seed(0);
-        for number in 0..bytes / CODE_FILE_BYTES {
-            let words = std::iter::repeat_with(|| rng.next().to_le_bytes());
-            let content = Vec::from_iter(words.take(CODE_FILE_BYTES / 8)).concat();
-            let directory = number / CODE_FILES_PER_DIRECTORY;
-            self.write(&format!("code/{directory}/{number}.bin"), content);
-        }
-    }
-
     fn write(&self, path: &str, content: impl AsRef<[u8]>) {
         let path = self.dir.join(path);
         fs::create_dir_all(path.parent().expect("a file has a directory"))

@@ -46,12 +46,15 @@ impl Usage {
             has_token.then_some(command)
         });
         let temporary = TEMPORARY.map(|pattern| expand(host.disk(), pattern));
+        let mut temporary = temporary.concat();
+        // Like `plan/`, this copy serves the stack's next plan.
+        temporary.retain(|path| !path.ends_with("plan-user"));
         Self {
             memory_mib: Self::memory_mib(host),
             disk_mib: disk_mib(host.disk()),
             stored_files_mib: disk_mib(&host.disk().join("data/files")),
             job_programs: job_programs.collect(),
-            temporary: temporary.concat(),
+            temporary,
         }
     }
 

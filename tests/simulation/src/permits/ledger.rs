@@ -12,6 +12,7 @@ use anneal_statemachine::command::{
 };
 use anneal_statemachine::digest::Digest;
 use anneal_statemachine::id::{InstanceId, RequestId, ResourceId, RetrySubject, StackId, Text};
+use anneal_statemachine::level::Feature;
 use anneal_statemachine::outcome::Outcome;
 use anneal_statemachine::row::{ActionSet, ObservedState, ReportedDrift, Role};
 
@@ -601,6 +602,15 @@ impl Ledger {
                 model.policy(old.resource).drift.or(by_stack) == Some(DriftPolicy::Heal)
             };
             let is_healed = heals(before) || heals(after);
+            let has_chosen_heal = |model: &ReferenceModel| {
+                let by_stack = model
+                    .stacks
+                    .get(&self.stack)
+                    .is_some_and(|row| row.options.recreates_missing || row.is_configuration());
+                by_stack
+                    || model.policy(old.resource).drift.is_some()
+                    || model.level < Feature::ChosenRecreation.since()
+            };
             let is_set_aside =
                 old.role == Role::Current && new.is_none_or(|new| new.role != Role::Current);
             let has_drifted = observation.is_some_and(|found| *found != DriftObservation::InSync)
@@ -614,8 +624,14 @@ impl Ledger {
                 });
             let is_protected =
                 before.is_protected(old.resource) && after.is_protected(old.resource);
+            // A probe follows the deletion of a replaced object, which may have taken its successor.
+            let may_recreate = is_healed
+                && (has_chosen_heal(before)
+                    || has_chosen_heal(after)
+                    || is_probed
+                    || !before.holds_data(id));
             if is_host_lost
-                || (is_set_aside && is_healed && !is_protected && self.missing.contains(&id))
+                || (is_set_aside && may_recreate && !is_protected && self.missing.contains(&id))
             {
                 self.repair(name, CREATE, index);
             } else if (has_drifted && is_healed)

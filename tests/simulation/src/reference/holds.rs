@@ -70,7 +70,7 @@ impl ReferenceModel<'_> {
     }
 
     /// Returns whether destroying the instance's object could lose data.
-    pub(super) fn holds_data(&self, instance: InstanceId) -> bool {
+    pub fn holds_data(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let desired = self.target_definition(row.resource);
         let is_declared_stateless =

@@ -144,7 +144,9 @@ fn coverage_label(reason: &HoldReason) -> &'static str {
         HoldReason::RecurringDrift | HoldReason::EditedFile { .. } => "a held repair is approved",
         HoldReason::Creation => "a held create is approved",
         HoldReason::Update { .. } => "a held update is approved",
-        HoldReason::Missing => "the recreation of a missing object is approved",
+        HoldReason::Missing | HoldReason::Vanished => {
+            "the recreation of a missing object is approved"
+        }
         HoldReason::Protected => unreachable!("no approval overrides protection"),
     }
 }

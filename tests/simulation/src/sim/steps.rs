@@ -141,6 +141,7 @@ impl Sim {
             tells_per_entry: self.config.per_entry,
             max_resources: self.config.max_resources,
             heat_reports_drift: false,
+            heat_recreates_missing: false,
         };
         self.propose(CommandKind::ClusterSettings { request, settings })?;
         if self.config.level > 0 {

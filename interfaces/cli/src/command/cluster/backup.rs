@@ -9,7 +9,7 @@ use anneal_atomic_file::{Durability, Options};
 use anneal_client::Client;
 use anneal_node::backup;
 use anneal_node::member::{
-    self, Config, KeySource, LISTEN, RebootstrapSummary, RetainedCredentials,
+    self, Config, KeySource, LISTEN, RebootstrapSummary, RetainedCertificates, RetainedCredentials,
 };
 use clap::Args;
 use serde::Serialize;
@@ -58,10 +58,10 @@ pub(crate) struct Inspect {
         member checks the outcome of the actions that were in progress, but does not create, \
         update or delete anything until you run `anneal cluster resume`, which first lists the \
         pending actions. Add more members with --join.\n\nA backup does not record which \
-        credentials were revoked after it was written, so a restore revokes every token by \
-        default. To keep a token, pass --keep-token ID. Certificates stay valid, because members \
-        need them to form the cluster. To revoke them too, pass --revoke-certificates. The \
-        issuer's signing keys are discarded unless you pass --keep-tokens."
+        credentials were revoked after it was written, so a restore revokes every token and \
+        client certificate. To get back in, issue a certificate with `anneal tls client NAME --role \
+        admin --renew`. The certificates of members stay valid, because members need them to form \
+        the cluster. The issuer's signing keys are discarded unless you pass --keep-tokens."
 )]
 pub(crate) struct Restore {
     /// Backup file
@@ -80,8 +80,12 @@ pub(crate) struct Restore {
     #[arg(long, conflicts_with = "keep_token")]
     keep_tokens: bool,
 
-    /// Revoke all certificates issued so far, including member certificates
+    /// Keep all client certificates valid, including any that were revoked after the backup
     #[arg(long)]
+    keep_certificates: bool,
+
+    /// Revoke the certificates of members too
+    #[arg(long, conflicts_with = "keep_certificates")]
     revoke_certificates: bool,
 
     #[command(flatten)]
@@ -110,7 +114,7 @@ pub(crate) struct Recover {
 #[derive(Debug, Args)]
 struct EncryptionKeyArgs {
     /// File containing the cluster's encryption key, as for `anneal serve`. Takes precedence over
-    /// ANNEAL_ENCRYPTION_KEY
+    /// ANNEAL_ENCRYPTION_KEY_FILE, ANNEAL_ENCRYPTION_KEY_COMMAND and ANNEAL_ENCRYPTION_KEY
     #[arg(long, value_name = "FILE", conflicts_with = "encryption_key_command")]
     encryption_key_file: Option<PathBuf>,
 
@@ -156,7 +160,9 @@ struct NewClusterJson {
     before: Option<PathBuf>,
     revoked_tokens: Vec<TokenName>,
     kept_tokens: Vec<TokenName>,
+    /// Whether all certificates are revoked, including those of members.
     certificates_revoked: bool,
+    client_certificates_revoked: bool,
     /// Present only after a restore of a cluster whose issuer is on.
     #[serde(skip_serializing_if = "Option::is_none")]
     issuer_keys_kept: Option<bool>,
@@ -218,10 +224,17 @@ impl Inspect {
 impl Restore {
     pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         let config = self.key.config(&self.data_dir);
+        let certificates = if self.keep_certificates {
+            RetainedCertificates::All
+        } else if self.revoke_certificates {
+            RetainedCertificates::None
+        } else {
+            RetainedCertificates::Members
+        };
         let kept = RetainedCredentials {
             all_tokens: self.keep_tokens,
             token_ids: self.keep_token,
-            certificates: !self.revoke_certificates,
+            certificates,
         };
         let report = member::restore_with_report(&self.file, &config, &kept, &author()).await;
         let report = report.map_err(member_error::failure)?;
@@ -229,7 +242,7 @@ impl Restore {
             ctx,
             &self.data_dir,
             report.summary,
-            !kept.certificates,
+            certificates,
             report.issuer_keys_kept,
         )
     }
@@ -246,7 +259,7 @@ impl Recover {
             ctx,
             &self.data_dir,
             cluster.map_err(member_error::failure)?,
-            false,
+            RetainedCertificates::All,
             None,
         )
     }
@@ -269,7 +282,7 @@ impl EncryptionKeyArgs {
     fn source(self) -> Option<KeySource> {
         let file = self.encryption_key_file.map(KeySource::File);
         let command = self.encryption_key_command.map(KeySource::Command);
-        file.or(command).or_else(encryption_key::from_env)
+        file.or(command).or_else(encryption_key::of_member_from_env)
     }
 }
 
@@ -343,7 +356,7 @@ fn print_new_cluster(
     ctx: &CliContext,
     data_dir: &Path,
     cluster: RebootstrapSummary,
-    certificates_revoked: bool,
+    certificates: RetainedCertificates,
     issuer_keys_kept: Option<bool>,
 ) -> Outcome {
     let [revoked_tokens, kept_tokens] =
@@ -366,7 +379,8 @@ fn print_new_cluster(
             before: cluster.before,
             revoked_tokens,
             kept_tokens,
-            certificates_revoked,
+            certificates_revoked: certificates == RetainedCertificates::None,
+            client_certificates_revoked: certificates != RetainedCertificates::All,
             issuer_keys_kept,
         })?;
         return out.finish();
@@ -405,7 +419,7 @@ fn print_new_cluster(
             before.display()
         ))?;
     }
-    for line in credential_lines(&revoked_tokens, &kept_tokens, certificates_revoked) {
+    for line in credential_lines(&revoked_tokens, &kept_tokens, certificates) {
         out.line(&line)?;
     }
     match issuer_keys_kept {
@@ -433,7 +447,7 @@ fn print_new_cluster(
 fn credential_lines(
     revoked: &[TokenName],
     kept: &[TokenName],
-    certificates_revoked: bool,
+    certificates: RetainedCertificates,
 ) -> Vec<String> {
     let mut lines = Vec::new();
     let count = |tokens: &[TokenName]| text::pluralize(tokens.len() as u64, "token");
@@ -460,12 +474,19 @@ fn credential_lines(
         let line = |token: &TokenName| format!("  {}  {}", token.id, text::printable(&token.name));
         lines.extend(tokens.iter().map(line));
     }
-    let certificates = if certificates_revoked {
-        "all existing TLS certificates are revoked. Renew every member and client \
-            certificate: anneal tls member|client --renew"
-    } else {
-        "TLS certificates are kept. If you revoked a certificate after the restored state \
+    let certificates = match certificates {
+        RetainedCertificates::None => {
+            "all existing TLS certificates are revoked. Renew every member and client \
+             certificate: anneal tls member|client --renew"
+        }
+        RetainedCertificates::Members => {
+            "client certificates are revoked, and those of members are kept. If you use TLS, renew \
+             yours first: anneal tls client NAME --role admin --renew"
+        }
+        RetainedCertificates::All => {
+            "TLS certificates are kept. If you revoked a certificate after the restored state \
              was saved, revoke it again: anneal cluster revoke FILE"
+        }
     };
     lines.push(certificates.to_owned());
     let records = "plan reviews are discarded. If you changed policies, secrets or webhooks \

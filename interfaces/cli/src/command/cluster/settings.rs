@@ -27,12 +27,14 @@ impl Settings {
         let mut wanted = v1::ClusterConfiguration::default();
         wanted.set_heat_drift(match self.heat_drift {
             None => v1::DriftPolicy::Unspecified,
+            Some(Drift::Repair) => v1::DriftPolicy::Repair,
             Some(Drift::Heal) => v1::DriftPolicy::Heal,
             Some(Drift::Report) => v1::DriftPolicy::Report,
         });
         let settings = client.configure_cluster(wanted).await.map_err(failure)?;
         let heat_drift = match settings.heat_drift() {
             v1::DriftPolicy::Report => "report",
+            v1::DriftPolicy::Repair => "repair",
             v1::DriftPolicy::Heal | v1::DriftPolicy::Unspecified => "heal",
         };
         let mut out = Out::new();

@@ -2,6 +2,7 @@
 
 mod approve;
 pub(crate) mod events;
+mod generated_secrets;
 pub(crate) mod history;
 pub(crate) mod list;
 pub(crate) mod preview;
@@ -39,9 +40,10 @@ pub(crate) enum Stack {
     /// Remove a stack from Anneal without deleting its resources
     #[command(
         after_help = "The stack's objects are left in place and are no longer managed. To manage them \
-         again later, in this or another cluster, run `anneal stack export` before \
-         abandoning the stack, and pass the result to `anneal stack adopt`. On a terminal, the \
-         command asks for confirmation."
+         again later, in this or another cluster, run `anneal stack export --show-secrets` \
+         before abandoning the stack, and pass the result to `anneal stack adopt`. On a terminal, \
+         the command asks for confirmation. Elsewhere, it needs --yes if the stack has generated \
+         secrets that were not exported on this host."
     )]
     Abandon(verb::Abandon),
     /// Check for drift now, and repair it if the stack's drift policy allows

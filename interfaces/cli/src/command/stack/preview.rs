@@ -1,10 +1,12 @@
 //! Implements `--preview`, which shows the plan for a submission without applying it.
 
 use anneal_client::v1;
+use anneal_operations::apply::driver::Driver;
 use anneal_operations::plan::request::PlanRequest;
 use anneal_operations::session::Session;
 
-use crate::cli::OutputFormat;
+use crate::cli::{OutputFormat, WaitMode};
+use crate::confirm::Confirmation;
 use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
@@ -19,6 +21,23 @@ pub(super) async fn open_and_preview(ctx: &CliContext, mut request: PlanRequest)
     let outcome = preview(ctx, &*session, &request).await;
     session.close().await;
     outcome.map(drop)
+}
+
+/// Opens a session for [`PlanRequest::confirm_destruction`], which precedes a rollback without a plan.
+pub(super) async fn confirm_destruction(
+    ctx: &CliContext,
+    request: PlanRequest,
+    way_out: &str,
+) -> Outcome<u64> {
+    let session = ctx.open(Purpose::ReadObjects).await?;
+    let driver = Driver {
+        ctx: &ctx.operations(),
+        session: &session,
+        execution: Confirmation { yes: false }.execution(WaitMode::UntilCommitted),
+    };
+    let outcome = request.confirm_destruction(driver, way_out).await;
+    session.close().await;
+    outcome
 }
 
 /// Requests and prints a plan, with the id that `--plan` accepts. Returns the plan's summary.

@@ -6,7 +6,7 @@ use anneal_operations::plan::request::PlanRequest;
 use clap::Args;
 
 use super::StackArgs;
-use super::preview::preview;
+use super::preview::{confirm_destruction, preview};
 use super::verb::{StackOperation, converged};
 use crate::cli::{RequestTimeout, WaitArgs};
 use crate::confirm::{self, Confirmation};
@@ -21,7 +21,8 @@ use crate::output;
 #[command(
     after_help = "Without --to, the command undoes a change that has not converged. To undo a change that \
      has converged, pass an earlier revision from `anneal stack history`.\n\nWith --to, the command \
-     shows the plan on a terminal and asks for confirmation. Without a terminal, it does not ask."
+     shows the plan on a terminal and asks for confirmation. A rollback that destroys a stateful \
+     object always needs a confirmation, --yes or --plan."
 )]
 pub(crate) struct Rollback {
     #[command(flatten)]
@@ -71,6 +72,12 @@ impl Rollback {
     }
 
     async fn run_without_plan(&self, ctx: &CliContext) -> Outcome {
+        let mut base = self.base.base_revision;
+        if !self.confirmation.yes {
+            let way_out = "to review the plan, pass --preview; to proceed, pass --yes, or the \
+                           preview's ID as --plan";
+            base = Some(confirm_destruction(ctx, self.request(ctx), way_out).await?);
+        }
         StackOperation {
             stack: &self.target.stack,
             wait: &self.wait,
@@ -79,7 +86,6 @@ impl Rollback {
             deletes: false,
         }
         .run(ctx, async |client, request, stack| {
-            let base = self.base.base_revision;
             let reply = client.rollback(request, stack, self.to, base).await?;
             if !reply.changed && self.to.is_none() {
                 suggest_revision("nothing was rolled back", stack, reply.revision);
@@ -89,11 +95,16 @@ impl Rollback {
         .await
     }
 
-    async fn run_with_plan(&self, ctx: &CliContext, session: &Session) -> Outcome {
+    fn request(&self, ctx: &CliContext) -> PlanRequest {
         let mut submission = Submission::rollback(ctx.stack(&self.target.stack));
         submission.base_revision = self.base.base_revision;
         let mut request = PlanRequest::new(submission, SubmitOptions::default());
         request.options.to_revision = self.to;
+        request
+    }
+
+    async fn run_with_plan(&self, ctx: &CliContext, session: &Session) -> Outcome {
+        let mut request = self.request(ctx);
         request.choose_refresh(session, None).await;
         let driver = Driver {
             ctx: &ctx.operations(),

@@ -6,7 +6,7 @@ use anneal_client::{Client, StackName, v1};
 use anneal_tf_state_export::is_configuration;
 use clap::Args;
 
-use super::{ReadArgs, StackArgs, to_tfstate};
+use super::{ReadArgs, StackArgs, generated_secrets, to_tfstate};
 use crate::cli::OutputFormat;
 use crate::client_error::failure;
 use crate::context::CliContext;
@@ -63,8 +63,9 @@ impl Show {
 #[command(
     after_help = "Prints JSON in the format of `openstack stack export`: the template, \
         environment, parameters, files and each resource's object ID. `anneal stack adopt` \
-        creates a stack from this output. Hidden parameters are omitted unless --show-secrets is \
-        given.\n\nWith --tfstate, writes a state file with which Terraform can manage the same \
+        creates a stack from this output. Hidden parameters and generated secrets are omitted \
+        unless --show-secrets is given, and an export that lacks a generated secret cannot be \
+        adopted.\n\nWith --tfstate, writes a state file with which Terraform can manage the same \
         objects. State files contain secrets in plain text, so --show-secrets is required. An \
         existing state file is copied to FILE.backup, and the new file continues its \
         lineage.\n\n--tfstate is required if the stack was created from a Terraform \
@@ -118,13 +119,21 @@ impl Export {
             }
             if let Some(file) = &self.tfstate {
                 let outputs = client.outputs(&stack, &[], self.read.options()).await;
-                return to_tfstate::export(&text, outputs.map_err(failure)?, file);
+                to_tfstate::export(&text, outputs.map_err(failure)?, file)?;
+                if generated_secrets::fit_in_state_file(&text) {
+                    generated_secrets::record_export(client, &status).await;
+                }
+                return Ok(());
             }
             to_tfstate::require_template(&text, &self.target.stack)?;
             warn_about_adoption(&status, &text);
             let mut out = Out::new();
             out.bytes(&text)?;
-            out.finish()
+            out.finish()?;
+            if self.read.show_secrets {
+                generated_secrets::record_export(client, &status).await;
+            }
+            Ok(())
         })
         .await
     }

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use anneal_client::{Read, RequestId, Submission, SubmitOptions, v1};
+use anneal_client::{Client, Read, RequestId, Submission, SubmitOptions, v1};
 use anneal_operations::apply::delete::warn_of_kept_data;
 use anneal_operations::apply::driver::Driver;
 use anneal_operations::plan::request::PlanRequest;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
+use super::preview::confirm_destruction;
 use super::verb::{StackOperation, converged};
 use super::{ReadArgs, StackArgs};
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs};
@@ -65,7 +66,7 @@ pub(crate) struct List {
 #[derive(Debug, Args)]
 #[command(
     after_help = "On a terminal, the command shows the plan and asks for confirmation. Without a \
-     terminal, it does not ask."
+     terminal, a restore that destroys a stateful object needs --yes."
 )]
 pub(crate) struct Restore {
     #[command(flatten)]
@@ -193,9 +194,10 @@ impl Restore {
         outcome
     }
 
-    async fn run_with_plan(&self, ctx: &CliContext, session: &Session) -> Outcome {
+    /// Returns the request for the rollback to the snapshot's revision.
+    async fn request(&self, ctx: &CliContext, client: &Client) -> Outcome<PlanRequest> {
         let (stack, id) = (ctx.stack(&self.target.stack), &self.id);
-        let snapshots = session.client.snapshots(&stack, Read::default()).await;
+        let snapshots = client.snapshots(&stack, Read::default()).await;
         let mut snapshots = snapshots.map_err(failure)?.into_iter();
         let Some(snapshot) = snapshots.find(|known| known.id.eq_ignore_ascii_case(id)) else {
             return Err(Failure::with_hint(
@@ -207,10 +209,16 @@ impl Restore {
             ));
         };
         let revision = snapshot.revision;
-        let question = format!("Restore stack {stack} to revision {revision}?");
         let mut request = PlanRequest::new(Submission::rollback(stack), SubmitOptions::default());
         request.options.to_revision = Some(revision);
         request.options.restores = true;
+        Ok(request)
+    }
+
+    async fn run_with_plan(&self, ctx: &CliContext, session: &Session) -> Outcome {
+        let mut request = self.request(ctx, &session.client).await?;
+        let revision = request.options.to_revision.unwrap_or_default();
+        let question = format!("Restore stack {} to revision {revision}?", request.stack());
         request.choose_refresh(session, None).await;
         let driver = Driver {
             ctx: &ctx.operations(),
@@ -221,6 +229,12 @@ impl Restore {
     }
 
     async fn run_without_plan(&self, ctx: &CliContext) -> Outcome {
+        if !self.confirmation.yes {
+            let session = ctx.open(Purpose::RequestOnly).await?;
+            let request = self.request(ctx, &session.client).await;
+            session.close().await;
+            confirm_destruction(ctx, request?, "to proceed, pass --yes").await?;
+        }
         StackOperation {
             stack: &self.target.stack,
             wait: &self.wait,

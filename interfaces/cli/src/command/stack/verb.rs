@@ -1,17 +1,21 @@
 //! Stack commands that take no document, such as `delete`, `check`, `pause`, `resume` and
 //! `cancel`.
 
-use anneal_client::{Client, Error, Goal, Read, RequestId, StackName, v1};
+use anneal_client::{
+    Client, Error, Goal, Read, RequestId, StackName, Submission, SubmitOptions, v1,
+};
 use anneal_operations::apply::delete::{delete, warn_of_kept_data};
 use anneal_operations::follow::{
     CommittedChange, finish_with_goal, note_unfinished_work, resume_hint, wait_quietly,
     watch_before_delete,
 };
+use anneal_operations::plan::request::PlanRequest;
 use anneal_operations::select::configuration::find_stack;
 use anneal_operations::session::Session as _;
 use clap::Args;
 
-use super::StackArgs;
+use super::preview::confirm_destruction;
+use super::{StackArgs, generated_secrets};
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs, WaitMode};
 use crate::client_error::failure;
 use crate::confirm::{self, Confirmation};
@@ -81,9 +85,8 @@ impl Abandon {
         let outcome = async {
             let (client, stack) = (&session.client, ctx.stack(stack));
             warn_if_unpublished(client, &stack).await;
-            if confirm::is_attended() && find_stack(client, &stack).await?.is_some() {
-                let question = format!("Stop managing stack {stack}, and keep its objects?");
-                self.confirmation.require(&session, &question).await?;
+            if !self.confirmation.yes {
+                self.confirm(&session, &stack).await?;
             }
             let send = async |client: &Client, request: &RequestId, stack: &StackName| {
                 let deletion = client.abandon_stack(request, stack, base.base_revision);
@@ -94,6 +97,30 @@ impl Abandon {
         .await;
         session.close().await;
         outcome
+    }
+
+    /// Asks a person. A script may go on unless the stack's generated secrets would be lost.
+    async fn confirm(&self, session: &Session, stack: &StackName) -> Outcome {
+        let Some(status) = find_stack(&session.client, stack).await? else {
+            return Ok(());
+        };
+        if let Some(loss) = generated_secrets::loss(&session.client, stack, &status).await {
+            let name = &stack.name;
+            let advice =
+                format!("to keep them, first run: anneal stack export {name} --show-secrets");
+            if !confirm::is_attended() {
+                return Err(Failure::with_hint(
+                    format!("{loss}; nothing was changed"),
+                    format!("{advice}\n  to discard them, pass --yes"),
+                ));
+            }
+            output::warn(&format!("{loss}\n  {advice}"));
+        }
+        if !confirm::is_attended() {
+            return Ok(());
+        }
+        let question = format!("Stop managing stack {stack}, and keep its objects?");
+        self.confirmation.require(session, &question).await
     }
 }
 
@@ -227,6 +254,13 @@ pub(crate) struct Cancel {
 impl Cancel {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         let rollback = self.rollback;
+        if rollback {
+            let name = &self.target.stack;
+            let submission = Submission::rollback(ctx.stack(name));
+            let request = PlanRequest::new(submission, SubmitOptions::default());
+            let way_out = format!("to proceed, run: anneal stack rollback {name} --yes");
+            confirm_destruction(ctx, request, &way_out).await?;
+        }
         StackOperation {
             stack: &self.target.stack,
             wait: &self.wait,

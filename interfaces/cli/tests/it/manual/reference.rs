@@ -6,6 +6,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use anneal_proto::codes::ALL_ERROR_REASONS;
+use anneal_proto::conflict::ConflictCode;
 use anneal_statemachine::message::Message;
 use anneal_template::ProblemCode;
 use anneal_test_support::{Daemon, TEST_TIMEOUT, eventually, isolated_command};
@@ -173,6 +174,7 @@ fn metrics_reference_is_current() {
 fn error_code_reference_is_current() {
     let row = |code: &str, description: &str| [format!("`{code}`"), description.to_owned()];
     let errors = ALL_ERROR_REASONS.iter().map(|(code, text)| row(code, text));
+    let conflicts = ConflictCode::ALL.iter().map(|(code, text)| row(code, text));
     let problems = ProblemCode::ALL.iter();
     let problems = problems.map(|code| row(code.as_str(), code.description()));
     let messages = Message::ALL.iter().map(|info| {
@@ -186,12 +188,16 @@ fn error_code_reference_is_current() {
          which are\nstable.\n\n\
          ## Request errors\n\n\
          A failed request carries its code in the `reason` field of the gRPC `ErrorDetail`.\n\n{}\n\
+         ## Conflicts\n\n\
+         A plan lists each [conflict](../concepts/consent.md#conflicts) among its warnings, with the \
+         severity\n`conflict`.\n\n{}\n\
          ## Template problems\n\n\
          Each error or warning about a template has a `code` and named `arguments`.\n\n{}\n\
          ## Events and wait reasons\n\n\
          Events have a `code` and named `arguments`. Stacks, resources and explanations list the \
          same pair\nin `reason_details`.\n\n{}",
         table(["Code", "Meaning"], errors),
+        table(["Code", "Meaning"], conflicts),
         table(["Code", "Meaning"], problems),
         table(["Code", "Arguments", "Meaning"], messages),
     );

@@ -9,6 +9,7 @@ const PORT: &str = "
 resources:
   port:
     type: Anneal::Command
+    drift: heal
     properties:
       working_directory: HOME
       create: 'echo >> count; touch port; echo \"{\\\"id\\\": \\\"$(wc -l < count)\\\"}\"'

@@ -50,7 +50,7 @@ fn advice_for_a_protected_stack_lifts_the_protection() {
     let applied = project.run("apply --stack shop --protect=false --drift report --yes", 0);
     let options = [
         "option protect: true → false",
-        "option drift: heal → report",
+        "option drift: repair → report",
     ];
     assert_contains(&applied.stdout, &options);
     project.run("destroy shop.yaml --yes", 0);
@@ -200,4 +200,22 @@ fn adoption_keeps_a_binary_file() {
     project.run("stack abandon shop --wait", 0);
     project.run("stack adopt shop -f export --wait", 0);
     assert_eq!(std::fs::read(project.path("page")).unwrap(), KEY);
+}
+
+#[test]
+fn generated_secret_is_neither_abandoned_nor_adopted_without_its_export() {
+    let template = SHOP.replace("get_param: greeting", "get_attr: [key, value]");
+    let project = Project::deployed(&(template + "  key: { type: OS::Heat::RandomString }\n"));
+    let secret = project.read("page");
+    project.write("partial", project.run("stack export shop", 0).stdout);
+    let refusal = project.run("stack abandon shop --wait", 1).stderr;
+    assert_contains(&refusal, &["generated secrets of key", "--show-secrets"]);
+
+    let export = project.run("stack export shop --show-secrets", 0).stdout;
+    project.write("complete", export);
+    project.run("stack abandon shop --wait", 0);
+    let refusal = project.run("stack adopt shop -f partial --wait", 1).stderr;
+    assert_contains(&refusal, &["lacks the generated secrets of resource key"]);
+    project.run("stack adopt shop -f complete --wait", 0);
+    assert_eq!(project.read("page"), secret);
 }

@@ -1,4 +1,5 @@
-//! Tests that a rollback to a revision and a snapshot restore ask on a terminal, and only there.
+//! Tests that a rollback to a revision and a snapshot restore ask on a terminal, and that a script
+//! destroys no data without `--yes`.
 
 use super::project::{Project, SHOP, assert_contains, member};
 
@@ -63,11 +64,18 @@ fn change_during_the_question_makes_the_plan_stale() {
 }
 
 #[test]
-fn script_replaces_a_stateful_object_without_a_question() {
+fn script_needs_yes_only_to_destroy_a_stateful_object() {
     let project = Project::new(SHOP);
     for command in apply_two_revisions(&project) {
-        project.run(&command, 0);
+        let refusal = project.run(&command, 1).stderr;
+        assert_contains(&refusal, &["may destroy 1 stateful object (data)", "--yes"]);
+        assert!(project.has("new") && !project.has("data"));
+        project.run(&format!("{command} --yes"), 0);
         assert!(project.has("data") && !project.has("new"));
+
+        project.run("up shop.yaml -p greeting=hi", 0);
+        project.run(&command, 0);
+        assert_eq!(project.read("page"), "hello");
         project.run("up shop.yaml -p folder=new", 0);
     }
 }

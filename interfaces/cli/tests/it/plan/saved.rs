@@ -72,7 +72,7 @@ fn saved_plan_is_stale_after_a_change_to_the_stack_or_its_objects() {
 
     project.run("plan shop.yaml --destroy --out destroy", 0);
     std::fs::remove_dir(project.dir().join("data")).unwrap();
-    project.run("stack check shop --wait", 0);
+    project.run("up shop.yaml", 0);
     assert_stale("destroy");
 
     project.run("plan shop.yaml --destroy --out destroy", 0);

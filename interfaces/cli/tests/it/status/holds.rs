@@ -9,6 +9,7 @@ const APPROVE: &str = "anneal stack approve app";
 /// A server that is replaced whenever its port is recreated, because the port's id changes.
 const SERVER: &str = r#"  port:
     type: Anneal::Command
+    drift: heal
     properties:
       create: 'touch HOME/port; echo "{\"id\": \"$ANNEAL_INSTANCE_ID\"}"'
       read: test -e HOME/port
@@ -76,7 +77,7 @@ fn held_recreations_are_shown_although_the_stack_is_converged() {
         )
     };
     let project = Project::local(&names.map(object).concat());
-    project.run("up app.yaml", 0);
+    project.run("up app.yaml --drift heal", 0);
     for name in names {
         fs::remove_file(project.path(name)).expect("the object exists");
     }
@@ -99,6 +100,30 @@ fn held_recreations_are_shown_although_the_stack_is_converged() {
 
     project.run("up app.yaml --no-refresh", 0);
     assert!(names.into_iter().all(|name| project.path(name).exists()));
+}
+
+#[test]
+fn check_recreates_a_stateful_object_only_after_heal_was_chosen() {
+    let data = "  data: { type: Anneal::Directory, properties: { path: HOME/data } }\n";
+    let project = Project::local(data);
+    let is_recreated_by = |arguments: &str| {
+        let _ = fs::remove_dir_all(project.path("data"));
+        project.run(arguments, 0);
+        project.path("data").exists()
+    };
+    project.run("up app.yaml", 0);
+    assert!(!is_recreated_by("stack check app --wait"));
+    let expected = ["drift=repair", "recreation needs approval", APPROVE];
+    assert_says(&project.run("stack show app", 0), &expected, &[]);
+    assert!(is_recreated_by("apply app.yaml --yes"));
+    assert!(is_recreated_by("apply app.yaml --yes"));
+
+    let plan = project.run("apply app.yaml --yes --drift heal", 0);
+    assert_says(&plan, &["drift: repair → heal"], &[]);
+    project.run("up app.yaml", 0);
+    assert!(is_recreated_by("stack check app --wait"));
+    project.run("up app.yaml --drift repair", 0);
+    assert!(!is_recreated_by("stack check app --wait"));
 }
 
 #[test]

@@ -158,11 +158,15 @@ impl Migration<'_> {
             .map(|text| Text::new("environment", text.clone()))
             .collect();
         submission.options.on_failure = v1::OnFailure::Halt.into();
-        submission.options.set_drift(if backup.state.repairs_drift {
-            v1::DriftPolicy::Heal
-        } else {
-            v1::DriftPolicy::Report
-        });
+        submission
+            .options
+            .set_drift(if backup.state.recreates_missing {
+                v1::DriftPolicy::Heal
+            } else if backup.state.repairs_drift {
+                v1::DriftPolicy::Repair
+            } else {
+                v1::DriftPolicy::Report
+            });
         let options = SubmitOptions {
             is_export: true,
             ..SubmitOptions::default()
@@ -265,7 +269,7 @@ impl Migration<'_> {
             ));
         }
         // The first revision starts the repair of the reported drift, which the second does not stop.
-        self.set_drift(name, v1::DriftPolicy::Heal, Some(before.revision))
+        self.set_drift(name, v1::DriftPolicy::Repair, Some(before.revision))
             .await?;
         let reply = self.set_drift(name, v1::DriftPolicy::Report, None).await?;
         self.backups.remove(name)?;

@@ -70,8 +70,10 @@ impl Migration<'_> {
             state: self.new_state(Direction::ToHeat),
         };
         backup.state.abandoned = Some((stack.id, stack.revision));
+        let drift = stack.options.unwrap_or_default().drift();
         backup.state.repairs_drift =
-            stack.options.unwrap_or_default().drift() == v1::DriftPolicy::Heal;
+            matches!(drift, v1::DriftPolicy::Heal | v1::DriftPolicy::Repair);
+        backup.state.recreates_missing = drift == v1::DriftPolicy::Heal;
         let mut plan = MigrationPlan::new(name, Progress::NotStarted);
         plan.blockers = checks::adoption_blockers(&backup.export);
         plan.warnings = checks::stale_endpoints(&backup.export, "Anneal");

@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use super::{checks, compatible};
 use crate::apply::driver::{Commit, Driver};
 use crate::apply::holds::Asked;
+use crate::conflicts;
 use crate::context::Context;
 use crate::diagnostics;
 use crate::options::{TerraformOptions, WaitMode};
@@ -53,6 +54,8 @@ pub(super) struct Applier<'a> {
     total: Totals,
     /// Whether the report of the last plan has shown a value for every output.
     has_all_outputs: AtomicBool,
+    /// The codes of the conflicts that the user has accepted with the last plan.
+    accepted: Vec<String>,
 }
 
 impl<'a> Applier<'a> {
@@ -65,6 +68,7 @@ impl<'a> Applier<'a> {
             files,
             total: Totals::default(),
             has_all_outputs: AtomicBool::default(),
+            accepted: Vec::new(),
         }
     }
 
@@ -123,14 +127,17 @@ impl<'a> Applier<'a> {
         Box::pin(self.driver.ask_about_holds(&stack, intent, &options)).await
     }
 
-    /// Shows `plan`, and asks for confirmation unless the plan changes nothing.
+    /// Shows `plan`, and asks for confirmation unless the plan has neither a change nor a conflict.
     pub(super) async fn review(
         &mut self,
         request: &ConfigurationRequest,
         plan: &ConfigurationPlan,
     ) -> Outcome {
         let ctx = self.driver.ctx;
-        diagnostics::require_applicable(ctx, plan)?;
+        let warnings = &plan.summary.warnings;
+        if !conflicts::are_in(&plan.summary) {
+            diagnostics::require_applicable(ctx, plan)?;
+        }
         self.files.write(ctx, request, plan.files.clone())?;
         let stack = request.stack();
         self.show(&stack, plan)?;
@@ -138,10 +145,13 @@ impl<'a> Applier<'a> {
         if self.scope.is_none() {
             note_creation(ctx, request, plan.summary.base_revision);
         }
-        if !(destroys_stack(request) || plan.summary.has_changes) {
-            return Ok(());
+        let shown = conflicts::present(ctx, self.driver.execution, warnings)?;
+        diagnostics::require_applicable(ctx, plan)?;
+        if destroys_stack(request) || plan.summary.has_changes || !shown.is_empty() {
+            (self.driver.confirm(&stack, destroys_stack(request), None)).await?;
         }
-        (self.driver.confirm(&stack, destroys_stack(request), None)).await
+        self.accepted = shown;
+        Ok(())
     }
 
     /// Fails unless Terraform's state still permits `plan`. `source` is `None` for a stored source,
@@ -202,7 +212,9 @@ impl<'a> Applier<'a> {
             } else {
                 VERIFYING
             };
-            let reply = client.apply_configuration(request, plan);
+            let mut accepting = request.clone();
+            accepting.header.accepted_conflicts = self.accepted.clone();
+            let reply = client.apply_configuration(&accepting, plan);
             let reply = status::during(ctx, step, reply).await?;
             note(
                 ctx,
@@ -282,7 +294,8 @@ impl<'a> Applier<'a> {
             has_color: self.has_color,
             is_approved: self.driver.execution.is_approved,
         })?;
-        ctx.notify(Notice::PlanWarnings(&plan.summary.warnings));
+        let warnings = conflicts::other_warnings(&plan.summary.warnings);
+        ctx.notify(Notice::PlanWarnings(&warnings));
         Ok(())
     }
 }

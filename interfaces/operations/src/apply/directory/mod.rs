@@ -18,6 +18,7 @@ pub(crate) use self::applier::{Round, Scope};
 pub(super) use self::saved::apply_saved;
 use super::driver::Driver;
 use super::holds::Asked;
+use crate::conflicts;
 use crate::context::Context;
 use crate::diagnostics;
 use crate::options::{ChangeOptions, Execution, TerraformOptions};
@@ -147,6 +148,10 @@ fn mark_as_apply(request: &mut ConfigurationRequest, execution: Execution) {
 /// Fails if `change` must not be planned, now that it is known whether its stack exists. Returns
 /// `false` if a compatible command has nothing to destroy.
 fn has_work(ctx: &Context<'_>, change: &Change) -> Outcome<bool> {
+    // No question follows a destroy that finds no stack.
+    if !change.stack_exists && destroys_stack(&change.request) {
+        conflicts::refuse(&change.conflicts)?;
+    }
     if compatible::has_nothing_to_destroy(ctx, change)? {
         return Ok(false);
     }
@@ -204,14 +209,16 @@ impl Attempt for DirectoryAttempt<'_, '_> {
             if !has_work(ctx, change)? {
                 return Ok(Ok(None));
             }
+            conflicts::require_person(ctx, applier.driver.execution, &change.conflicts)?;
             running::try_plan(ctx, session, &change.request).await?
         };
-        let plan = match planned {
+        let mut plan = match planned {
             Ok(plan) => plan,
             Err(error) if is_outdated(&error) => return Ok(Err(Reason::SelectionTaken(error))),
             Err(error) => return Err(diagnostics::rejection(ctx, error)),
         };
-        if !*has_answers {
+        change.add_conflicts(&mut plan);
+        if !*has_answers && !conflicts::are_in(&plan.summary) {
             match applier.ask_about_holds(&change.request, &plan).await? {
                 Asked::Unchanged => {}
                 Asked::Deleted if destroys_stack(&change.request) => {
@@ -256,7 +263,7 @@ impl Attempt for StoredAttempt<'_, '_> {
             has_answers,
         } = self;
         let plan = running::plan(applier.driver.ctx, applier.driver.session, request).await?;
-        if !*has_answers {
+        if !*has_answers && !conflicts::are_in(&plan.summary) {
             match applier.ask_about_holds(request, &plan).await? {
                 Asked::Unchanged => {}
                 Asked::Deleted if destroys_stack(request) => return Ok(Ok(None)),

@@ -5,6 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use anneal_client::ConfigurationRequest;
 use anneal_report::exit::{Failure, Outcome};
+use anneal_tf_workdir::caller_inputs;
 use anneal_tf_workdir::origin::{BackendPrecondition, Origin, StartMode};
 use anneal_tf_workdir::run::{add_ephemeral_variables, origin_of_plan, relocate_plan};
 
@@ -68,21 +69,12 @@ pub(crate) async fn apply_saved(
         settings.map_or("", |settings| &settings.workspace),
         path,
     )?;
-    let usage = anneal_tf_workdir::usage::Usage {
-        reads_remote_state: false,
-        providers: saved.providers.clone(),
-        sources: Default::default(),
-        writes_files: saved.writes_files,
-        shell_variables: Default::default(),
-        checks: saved.checks.clone(),
-    };
     if cleans_workdir(ctx, flags) && settings.is_some_and(|it| !it.clean_workdir && !it.destroy) {
         let problem = "a saved plan contains its options; pass --clean-workdir to the plan too";
         return Err(Failure::Usage(problem.into()));
     }
     request.credentials =
         (flags.credentials).complete(ctx, request.header.configuration.as_mut())?;
-    configuration::warn_about_unused_variables(ctx, &usage, &flags.credentials.names);
     let mut precondition =
         BackendPrecondition::from_json(&saved.backend_precondition).map_err(Failure::new)?;
     if args.state.start_empty && precondition.imported.is_none() {
@@ -97,6 +89,7 @@ pub(crate) async fn apply_saved(
         settings.lock_timeout_ms = flags.lock_timeout_ms();
         // The plans of deferred blocks and of `check` blocks get this apply's credentials.
         settings.is_part_of_apply = true;
+        caller_inputs::describe(ctx.environment, &mut settings.caller_inputs);
     }
     if let Some(origin) = origin.as_ref().filter(|_| ctx.compatible.is_some()) {
         let cwd = ctx.original_directory;
@@ -135,7 +128,7 @@ pub(crate) async fn apply_saved(
             .await?
             .map_err(|reason| reason.into_failure(ctx))?;
         applier.apply_deferred(&mut request, plan, source).await?;
-        applier.conclude(&request, &usage.checks).await
+        applier.conclude(&request, &saved.checks).await
     }
     .await;
     session.close().await;

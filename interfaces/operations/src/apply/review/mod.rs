@@ -5,6 +5,7 @@ mod checks;
 use anneal_client::{Goal, StackName, v1};
 use anneal_report::exit::Outcome;
 use anneal_report::own_changes::OwnChanges;
+use anneal_tf_workdir::caller_inputs;
 use anneal_tf_workdir::run::VariableOption;
 
 use crate::context::Context;
@@ -77,6 +78,8 @@ pub(crate) async fn apply_details(
             &mut message.variables,
             &plan.ephemeral_variables,
         )?;
+        message.caller_inputs.clone_from(&plan.caller_inputs);
+        caller_inputs::describe(ctx.environment, &mut message.caller_inputs);
         if plan.has_backend_precondition {
             let details = fetch(ctx, session, id, true).await?;
             let check = check_review(ctx, client, details, &message.variables);

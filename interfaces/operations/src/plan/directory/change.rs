@@ -1,11 +1,14 @@
 //! Builds the request to plan or apply a directory of `.tf` files, and finds the stack that belongs
 //! to the directory.
 
+mod former_remote;
+mod publication;
 mod start;
 
 use std::path::Path;
 use std::time::SystemTime;
 
+use anneal_client::conflict::Conflict;
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, StackName, Text, v1};
 use anneal_report::exit::{Failure, Outcome};
 use anneal_tf_workdir::identity::{
@@ -27,6 +30,7 @@ use crate::context::Context;
 use crate::options::{ChangeOptions, TerraformOptions};
 use crate::plan::UnusedState;
 use crate::plan::file::SavedPlan;
+use crate::roots_file;
 use crate::select::configuration::{self, find_stack};
 use crate::select::{mistakes, paths};
 use crate::session::Session;
@@ -52,6 +56,8 @@ pub struct Change {
     other_state: Option<UnusedState>,
     /// Whether a state is imported, or the user passed `--start-empty`.
     is_start_decided: bool,
+    /// Whether the request's publishing is the default of a new stack, and not the user's choice.
+    publishes_by_default: bool,
     start: Start,
     requires_applied_commit: bool,
     pub origin: Origin,
@@ -69,6 +75,8 @@ pub struct Change {
     pub(crate) other_names: Vec<String>,
     /// The name for a new stack if it is free, because another new stack will take an earlier one.
     pub(crate) preferred_name: Option<String>,
+    /// What [`Self::select_stack`] has found to contradict the change.
+    pub(crate) conflicts: Vec<Conflict>,
 }
 
 impl Change {
@@ -130,7 +138,6 @@ impl Change {
                 "select a cluster with --endpoints",
             ));
         }
-        configuration::warn_about_unused_variables(ctx, &prepared.usage, &flags.credentials.names);
         let files = if ctx.has_endpoints() {
             ReturnedFiles::new(
                 ctx,
@@ -141,7 +148,12 @@ impl Change {
         } else {
             ReturnedFiles::default()
         };
-        let identity = prepared.stack;
+        let mut identity = prepared.stack;
+        // An existing stack is found by its identity, so a broken file stops only a new stack.
+        let mut naming_refusal = None;
+        if ctx.has_endpoints() && args.stack.is_none() {
+            naming_refusal = roots_file::name_new_stack(ctx, &mut identity).err();
+        }
         let (mut location, is_compatible) = (prepared.state_location, ctx.compatible.is_some());
         location.lock_timeout = flags.lock_timeout;
         let origin = Origin::new(
@@ -158,7 +170,7 @@ impl Change {
             .map_err(|refusal| elsewhere.clone().map_or(refusal, configuration::refused));
         let creation_refusal = match lasting_state {
             Err(refusal) if !ctx.local_state.exists() => return Err(refusal),
-            result => result.err(),
+            result => result.err().or(naming_refusal),
         };
         let choice = match args.stack.clone() {
             None => Choice::ByIdentity,
@@ -204,6 +216,7 @@ impl Change {
                 .clone()
                 .or(prepared.terraform_state.map(UnusedState::other)),
             is_start_decided,
+            publishes_by_default: false,
             start: Start {
                 elsewhere,
                 local_state,
@@ -220,6 +233,7 @@ impl Change {
             related: None,
             other_names: Vec::new(),
             preferred_name: None,
+            conflicts: Vec::new(),
         })
     }
 
@@ -239,6 +253,7 @@ impl Change {
         session: &dyn Session,
         is_applicable: bool,
     ) -> Outcome {
+        self.conflicts.clear();
         let (client, header) = (session.cluster(), &mut self.request.header);
         let found =
             configuration::select_stack(client, &header.namespace, &self.identity, &self.choice);
@@ -267,26 +282,11 @@ impl Change {
         checkout.check(ctx, &found, self.requires_applied_commit)?;
         let settings = header.configuration.get_or_insert_default();
         settings.identity = found.identity;
+        settings.has_derived_name =
+            !found.exists && self.choice.name().is_none() && self.identity.has_derived_name();
         let is_move = matches!(self.choice, Choice::Move(_));
         settings.moves_identity = is_move || found.gains_repository;
-        // A stack that already publishes its state follows changes of the backend's settings.
-        let (location, stack) = (
-            &self.origin.location,
-            StackName::within(&header.namespace, &found.name),
-        );
-        if settings.publishing.is_none()
-            && found.exists
-            && location.is_remote()
-            && (find_stack(client, &stack).await?).is_some_and(|stack| stack.publication.is_some())
-        {
-            let request =
-                publishing::request(ctx.environment, location, v1::publishing::Mode::Unspecified);
-            settings.publishing = Some(request.map_err(Failure::new)?);
-        }
         let is_adopted = is_applicable && !settings.destroy;
-        if is_adopted && settings.publishing.is_none() && settings.state_edits.is_empty() {
-            publishing::check_unread(ctx.environment, &settings.backend).map_err(Failure::new)?;
-        }
         let links = found.gains_identity && (!found.exists || is_move || is_adopted);
         if links && found.exists {
             ctx.note(&format!(
@@ -313,7 +313,12 @@ impl Change {
         self.other_names = found.other_names;
         self.origin.cluster_id = crate::plan::cluster_id(session).await?;
         self.consult_record(ctx, client).await?;
+        self.consult_history(ctx, client).await?;
+        self.continue_publishing(ctx, client).await?;
         self.consult_backend(ctx, Some(client)).await?;
+        if is_adopted {
+            self.check_unpublished(ctx)?;
+        }
         if let Some(stack) = self.related.as_ref().filter(|stack| !stack.is_recorded)
             && !self.is_start_decided
         {
@@ -321,6 +326,12 @@ impl Change {
             ctx.warn(&format!("this configuration has no stack yet\n  {hint}"));
         }
         Ok(())
+    }
+
+    /// Adds the conflicts that the client has found to those that the member has found for `plan`.
+    pub(crate) fn add_conflicts(&self, plan: &mut ConfigurationPlan) {
+        let conflicts = self.conflicts.iter().cloned().map(v1::Problem::from);
+        plan.summary.warnings.extend(conflicts);
     }
 
     /// Returns the other stack that this directory last applied with this backend and workspace.
@@ -419,7 +430,6 @@ impl Change {
         saved.set_state_at_risk(self.unused_state());
         saved.other_names.clone_from(&self.other_names);
         saved.backend_precondition = self.precondition.to_json();
-        saved.providers.clone_from(&self.usage.providers);
         saved.writes_files = self.usage.writes_files;
         saved.checks.clone_from(&self.usage.checks);
         let settings = saved.header.configuration.as_mut();

@@ -112,9 +112,12 @@ impl ReturnedFiles {
         else {
             return Ok(());
         };
-        let current = files.files.iter().map(|file| &file.path);
-        let current = BTreeSet::from_iter(current.chain(&files.unavailable));
-        deleted.retain(|file| !current.contains(&file.path));
+        // A copy never becomes less private, so a file with a new mode must be written afresh.
+        deleted.retain(|old| {
+            let mut current = files.files.iter();
+            !files.unavailable.contains(&old.path)
+                && !current.any(|new| new.path == old.path && new.mode == old.mode)
+        });
         (deleted.iter().try_for_each(|file| checkout.remove(file))).map_err(Failure::new)?;
         self.write(ctx, request, files)
     }

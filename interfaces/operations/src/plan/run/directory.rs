@@ -2,11 +2,13 @@
 
 use std::path::Path;
 
+use anneal_client::conflict::Conflict;
 use anneal_client::v1::plan_document::Kind;
 use anneal_client::{ConfigurationPlan, ConfigurationRequest};
 use anneal_report::exit::{Failure, Outcome};
 
 use super::{Plan, Planned};
+use crate::conflicts;
 use crate::context::Context;
 use crate::diagnostics;
 use crate::plan::directory::change::Change;
@@ -15,6 +17,7 @@ use crate::plan::directory::settings::has_setting;
 use crate::plan::directory::{running, text_of};
 use crate::plan::{cluster_id, file};
 use crate::session::Purpose;
+use crate::terminal::Report;
 
 const NO_STATE_NOTE: &str = "note: this directory has no local state, so the plan starts from an \
     empty stack\n  to plan against a cluster, pass --endpoints HOST:PORT or set ANNEAL_ENDPOINTS";
@@ -102,13 +105,25 @@ async fn plan_on_member(
             let result = running::plan(ctx, &*session, &request).await?;
             file.write(ctx, &result, &mut change.request)?;
         }
-        let plan = running::plan(ctx, &*session, &change.request).await?;
+        let mut plan = running::plan(ctx, &*session, &change.request).await?;
+        change.add_conflicts(&mut plan);
         // A refused command must leave no saved plan behind.
-        text_of(&plan, shows_sensitive)?;
+        let text = text_of(&plan, shows_sensitive)?;
         change
             .files
             .write(ctx, &change.request, plan.files.clone())?;
         if let Some(path) = destination {
+            // Whoever applies a saved plan has approved it before, and is asked nothing.
+            if let Some(refusal) = conflicts::failure(&Conflict::among(&plan.summary.warnings)) {
+                ctx.report(Report::ConfigurationPlan {
+                    stack: &change.request.stack(),
+                    plan: &plan,
+                    text,
+                    has_color: has_setting(&change.request, |settings| settings.color),
+                    is_approved: true,
+                })?;
+                return Err(refusal);
+            }
             diagnostics::require_applicable(ctx, &plan)?;
             change
                 .check_empty_import(ctx, session.cluster(), &plan)

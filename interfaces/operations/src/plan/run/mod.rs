@@ -4,6 +4,7 @@ mod directory;
 
 use std::path::PathBuf;
 
+use anneal_client::conflict::Conflict;
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, v1};
 use anneal_report::exit::{Failure, Outcome, unsupported_terraform_json};
 
@@ -16,6 +17,7 @@ use super::stored::Source;
 use super::{cluster_id, unnamed};
 use crate::client_error::with_sources;
 use crate::computed::ComputedPlan;
+use crate::conflicts;
 use crate::context::{Context, Format};
 use crate::diagnostics::rejection;
 use crate::options::{ChangeOptions, TerraformOptions, needs_configuration};
@@ -188,6 +190,7 @@ async fn review_template(
     request: &PlanRequest,
     terms: &Terms,
 ) -> Outcome<Planned> {
+    conflicts::refuse(&request.conflicts)?;
     // The local template may protect resources from deletion. A delete request does not include the
     // template, so the cluster cannot enforce that protection. Check here instead: `compute` fails
     // if the plan deletes a protected resource.
@@ -208,6 +211,7 @@ async fn compute_and_save(
 ) -> Outcome<Planned> {
     let plan = request.compute(ctx, session).await?;
     if let Some(path) = destination {
+        conflicts::refuse(&Conflict::among(&plan.summary.warnings))?;
         let cluster_id = cluster_id(session).await?;
         let mut saved = SavedPlan::of_template(ctx, cluster_id, &plan, &request);
         saved.header.note = ctx.change_note.get();

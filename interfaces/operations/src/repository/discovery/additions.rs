@@ -14,13 +14,13 @@ use tokio::task::block_in_place;
 
 use super::assign::{Home, assign};
 use super::existing::Existing;
-use super::file::FILE_NAME;
 use super::settings::other_namespace;
 use super::survey::{Survey, require_complete};
 use super::{Candidate, Namespaces};
 use crate::client_error::failure;
 use crate::cluster::Cluster;
 use crate::options::StateOptions;
+use crate::roots_file::FILE_NAME;
 
 /// Maximum number of Terraform's states that are read at once. Each is held in memory.
 const MAX_PARALLEL_READS: usize = 8;

@@ -10,9 +10,10 @@ use anneal_tf_syntax::printable;
 
 use super::Candidate;
 use super::assign::{Conflict, Home, assign};
-use super::file::FILE_NAME;
 use super::survey::{Survey, Surveyed};
 use super::walk::Tree;
+use crate::roots_file::FILE_NAME;
+use crate::select::configuration::former_remote;
 
 #[derive(Default)]
 pub(super) struct Existing {
@@ -61,8 +62,52 @@ pub(super) fn find(
             }
         }
     }
-    warn_about_namesakes(survey, &stacks);
+    let left_behind = left_behind(survey, tree, &stacks, &existing.roots);
+    if left_behind.is_empty() {
+        warn_about_namesakes(survey, &stacks);
+    }
+    existing.roots.extend(left_behind);
     Ok(existing)
+}
+
+/// Returns a failing root for each directory that has lost its stack to a change of the Git remote,
+/// and is not among the `roots`.
+fn left_behind(
+    survey: &Survey<'_>,
+    tree: &Tree,
+    stacks: &[Surveyed],
+    roots: &[Candidate],
+) -> Vec<Candidate> {
+    let mut lookalikes = Vec::new();
+    for stack in stacks {
+        let is_foreign = matches!(stack.home, Home::Elsewhere | Home::Namesake);
+        if !is_foreign || stack.stack.commit.is_empty() {
+            continue;
+        }
+        let counterpart = survey.paths.repository.counterpart(&stack.stack);
+        let Some(path) = counterpart.filter(|path| tree.modules.contains(path)) else {
+            continue;
+        };
+        let root = candidate(survey, stack, path, None);
+        // The directory of a fork may have a stack of its own.
+        if !roots.iter().any(|it| it.is_sibling_of(&root)) && survey.could_select(&root.path, stack)
+        {
+            lookalikes.push((&stack.stack, root));
+        }
+    }
+    let suspects = lookalikes.iter().map(|(stack, _)| *stack).collect();
+    let proved = former_remote::prove(survey.ctx, &survey.paths.repository.top, suspects);
+    let mut failing = Vec::<Candidate>::new();
+    for (stack, mut root) in lookalikes {
+        if proved.iter().any(|it| it.id == stack.id)
+            && !failing.iter().any(|it| it.is_sibling_of(&root))
+        {
+            let conflict = former_remote::conflict(survey.ctx, stack);
+            root.fail(format!("{conflict}\n  {}", conflict.way_out));
+            failing.push(root);
+        }
+    }
+    failing
 }
 
 /// Finds the home and the claimants of each stack that concerns the `tree`. Returns

@@ -10,10 +10,10 @@ use anneal_tf_workdir::identity::{Recorded, Repository};
 use anneal_tf_workdir::run::{self, VariableOption};
 use tokio::task::block_in_place;
 
-use super::file::FILE_NAME;
 use crate::context::Context;
 use crate::plan::directory::change::Change;
 use crate::repository::Root;
+use crate::roots_file::FILE_NAME;
 use crate::select::configuration;
 
 /// Returns what a plan of `root` would read, without collecting an upload. Fails as [`load`] does.

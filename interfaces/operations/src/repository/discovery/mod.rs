@@ -2,7 +2,7 @@
 //!
 //! | Module | Job |
 //! |---|---|
-//! | `file`, `walk` | read `anneal-roots.toml`, and list the directories |
+//! | `walk` | list the directories that `anneal-roots.toml` does not exclude |
 //! | `survey`, `assign`, `existing` | match the directories with the stacks |
 //! | `additions` | decide about the directories that have no stack |
 //! | `settings`, `options` | give each root its variables and credentials |
@@ -11,10 +11,8 @@
 mod additions;
 mod assign;
 mod existing;
-mod file;
 mod inputs;
 mod options;
-mod paths;
 mod settings;
 mod survey;
 mod walk;
@@ -28,15 +26,14 @@ use anneal_report::repository::{OtherDirectory, OtherKind, RootId};
 use tokio::task::block_in_place;
 
 use self::additions::Additions;
-use self::file::RootsFile;
 pub use self::inputs::{inputs, load};
-use self::paths::Paths;
 use self::survey::Survey;
 use self::walk::Tree;
 use super::{Options, Root};
 use crate::client_error::failure;
 use crate::cluster::Cluster;
 use crate::context::Context;
+use crate::roots_file::{Paths, RootsFile};
 
 #[derive(Debug, Default)]
 pub struct Discovery {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
+use anneal_client::v1::publishing::Mode;
 use anneal_client::{StackName, v1};
 use anneal_report::exit::{Failure, Outcome};
 use anneal_report::repository::RootId;
@@ -10,11 +11,11 @@ use anneal_tf_workdir::identity::data_dir;
 use anneal_tf_workdir::run::VariableOption;
 
 use super::Candidate;
-use super::file::FILE_NAME;
 use super::survey::Survey;
 use crate::context::Context;
 use crate::options::{ChangeOptions, CredentialOptions, TerraformOptions, parse_key_value};
 use crate::repository::{Options, Root};
+use crate::roots_file::FILE_NAME;
 
 /// Refuses the options that cannot be right for more than one root. Returns the data directory.
 pub(super) fn check(ctx: &Context<'_>, options: &Options) -> Outcome<PathBuf> {
@@ -90,6 +91,12 @@ fn change_options(given: &ChangeOptions, root: &Candidate) -> ChangeOptions {
         // The name selects the stack only if the directory has the stack's identity.
         if !root.gains_repository {
             options.stack = Some(stack.name.clone());
+        }
+        // Beside a flag for new stacks, the opt-out is the answer to a refusal of one of them, and
+        // must not end the publishing of every other root.
+        let state = &mut options.state;
+        if state.import_state.is_some() || state.start_empty {
+            state.publish_state.take_if(|mode| *mode == Mode::Off);
         }
         // These say how a stack starts. Dropping them lets the same command continue.
         options.state.import_state = None;

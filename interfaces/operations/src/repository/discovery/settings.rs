@@ -9,8 +9,7 @@ use anneal_tf_modules::backend::normalized;
 use anneal_tf_syntax::printable;
 
 use super::Candidate;
-use super::file::{FILE_NAME, RootsFile, Setting};
-use super::paths::Paths;
+use crate::roots_file::{FILE_NAME, Paths, RootsFile, Setting};
 
 pub(super) fn apply(paths: &Paths, file: &RootsFile, roots: &mut [Candidate]) -> Outcome {
     for index in 0..roots.len() {

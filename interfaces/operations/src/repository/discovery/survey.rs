@@ -11,9 +11,8 @@ use anneal_tf_workdir::run::{self, RootModule, VariableOption};
 use anneal_tf_workdir::tree::{Content, Listing, is_generated_by_terragrunt};
 
 use super::assign::{Claimant, Home};
-use super::file::RootsFile;
-use super::paths::Paths;
 use crate::context::Context;
+use crate::roots_file::{Paths, RootsFile};
 use crate::select::configuration::invocation;
 
 const INCOMPLETE: &str = "the backend's settings are incomplete\n  run `anneal init` in the root's \
@@ -216,6 +215,16 @@ impl Survey<'_> {
             });
         }
         Ok(has_backend)
+    }
+
+    /// Returns whether the module in `path` would select `stack` if it had the stack's Git remote.
+    pub(super) fn could_select(&self, path: &Path, stack: &Surveyed) -> bool {
+        let files = self.variable_files(path, stack).unwrap_or_default();
+        let found = self.probe(path, |module| {
+            module.identify(&stack.recorded.workspace, &files)
+        });
+        let identity = found.flatten();
+        identity.is_ok_and(|it| it.depends_on_remote() && it.has_backend_of(&stack.stack))
     }
 
     fn variable_files(&self, path: &Path, stack: &Surveyed) -> Outcome<Vec<String>> {

@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use anneal_report::exit::{Failure, Outcome};
 use anneal_tf_workdir::tree::{Content, Listing};
 
-use super::file::{FILE_NAME, RootsFile};
-use super::paths::Paths;
+use crate::roots_file::{FILE_NAME, Paths, RootsFile};
 
 /// The result of a walk. Each list is sorted.
 #[derive(Debug, Default)]

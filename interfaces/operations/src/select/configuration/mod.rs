@@ -3,6 +3,7 @@
 //! `anneal_tf_workdir` reads the directory.
 
 mod environment;
+pub(crate) mod former_remote;
 mod stack;
 
 use std::path::Path;
@@ -13,7 +14,6 @@ use anneal_tf_workdir::run::{
     self, Invocation, Prepared, Reported, RequestOptions, VariableOption,
 };
 
-pub(crate) use self::environment::warn_about_unused_variables;
 pub(crate) use self::stack::{check_deletion_by_name, enter, existing_stack};
 pub use self::stack::{find_stack, refused, related_hint, require_lasting_state, select_stack};
 use crate::context::Context;

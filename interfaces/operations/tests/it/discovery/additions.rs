@@ -1,5 +1,6 @@
 //! The directories that have no stack.
 
+use anneal_client::v1::publishing::Mode;
 use anneal_tf_backend::State;
 use serde_json::json;
 
@@ -65,6 +66,21 @@ async fn start_empty_reaches_only_new_roots_whose_remote_backend_is_empty() {
     let found = project.discover_with(&starting_empty()).await.unwrap();
     assert!(starting(&found).is_empty());
     assert!(lines(&found).contains(&"new: NotSwitched".to_owned()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn opting_out_of_publishing_during_an_import_spares_existing_stacks() {
+    let mut project = repository(&["done", "new"]);
+    project.switch(&["done"]).await;
+    let mut options = importing();
+    options.change.state.publish_state = Some(Mode::Off);
+    let found = project.discover_with(&options).await.unwrap();
+    assert_eq!(found.roots[0].change.state.publish_state, None);
+    assert_eq!(found.roots[1].change.state.publish_state, Some(Mode::Off));
+
+    options.change.state.import_state = None;
+    let found = project.discover_with(&options).await.unwrap();
+    assert_eq!(found.roots[0].change.state.publish_state, Some(Mode::Off));
 }
 
 #[tokio::test(flavor = "multi_thread")]

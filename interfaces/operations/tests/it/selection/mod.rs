@@ -2,4 +2,5 @@
 
 mod arguments;
 mod directories;
+mod remotes;
 mod templates;

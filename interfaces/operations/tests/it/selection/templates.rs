@@ -59,3 +59,15 @@ async fn local_state_refuses_a_template_that_was_applied_on_a_cluster() {
         .script([plan("p1", &["create data"])]);
     local.plan(argument("shop.yaml")).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn forgotten_namespace_makes_no_second_stack() {
+    let mut project = Project::new(&[("shop.yaml", SHOP)]);
+    project.namespace = Some("web");
+    project.deploy(argument("shop.yaml")).await;
+    project.namespace = None;
+    let refused = project.apply(argument("shop.yaml").yes()).await;
+    assert_fails(refused, "to use that stack, pass --namespace web");
+    project.namespace = Some("default");
+    project.deploy(argument("shop.yaml")).await;
+}

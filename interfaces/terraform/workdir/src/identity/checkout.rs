@@ -10,7 +10,8 @@ use anneal_tf_modules::backend::Backend;
 use super::key::{Scope, StackKey};
 use super::repository::Remote;
 use super::{
-    DEFAULT_WORKSPACE, IDENTITY_TAG, Identity, StackIdentity, repository_root, workspace_of,
+    BACKEND_TAG, DEFAULT_WORKSPACE, IDENTITY_TAG, Identity, StackIdentity, repository_root,
+    workspace_of,
 };
 
 /// A Git work tree, or a directory that is in none.
@@ -95,6 +96,29 @@ impl Repository {
         is_shortened || is_renamed
     }
 
+    /// Returns the directory that takes the place of `stack`'s own in this repository, if the stack
+    /// was applied with another remote, or in another place without a remote.
+    pub fn counterpart(&self, stack: &Stack) -> Option<PathBuf> {
+        let recorded = Recorded::of(stack)?;
+        if let Some(path) = self.path_of(&recorded) {
+            return (self.is_namesake(stack, &recorded.workspace, &path)).then_some(path);
+        }
+        let directory = Path::new(&recorded.directory);
+        if directory.components().any(|it| it == Component::ParentDir) {
+            return None;
+        }
+        // A relative directory starts with its repository's name. An absolute one does not show where
+        // its repository starts, so the longest end that exists here counts.
+        let parts = Vec::from_iter(directory);
+        let last_start = if directory.is_absolute() {
+            parts.len()
+        } else {
+            1
+        };
+        let mut ends = (1..=last_start).map(|start| PathBuf::from_iter(parts.iter().skip(start)));
+        ends.find(|path| self.top.join(path).is_dir())
+    }
+
     /// Returns whether the identity of `stack` proves that the stack's directory is not `path` in
     /// this repository, but in another one with the same name. Only the identity of a `local`
     /// backend includes the repository's address.
@@ -138,6 +162,21 @@ impl StackIdentity {
             };
             tags.contains(tag) || (tag.contains(NAMED) && *tag == key.named_tag(&stack.name))
         }
+    }
+
+    /// Returns whether the identity changes with the Git remote, or with the checkout's place.
+    pub fn depends_on_remote(&self) -> bool {
+        let is_placed = matches!(
+            self.written.scope,
+            Scope::Repository(_) | Scope::Directory(_)
+        );
+        is_placed && !self.is_incomplete()
+    }
+
+    /// Returns whether the backend is no reason why `stack` lacks this identity.
+    pub fn has_backend_of(&self, stack: &Stack) -> bool {
+        let mut tags = stack.tags.iter();
+        tags.find(|tag| tag.starts_with(BACKEND_TAG)) == self.backend_tag().as_ref()
     }
 
     /// Returns whether the backend block itself names the state, without variables.

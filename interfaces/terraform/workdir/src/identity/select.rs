@@ -84,6 +84,11 @@ pub fn is_link_tag(tag: &str) -> bool {
     LinkTag::of(tag).is_some_and(|kind| kind != LinkTag::Imported)
 }
 
+/// Returns whether only `--stack` selects `stack`.
+pub fn is_named_stack(stack: &Stack) -> bool {
+    identity_of(stack).is_some_and(|tag| tag.contains(NAMED))
+}
+
 impl StackIdentity {
     /// Returns the requests that list every stack that [`Self::select`] needs.
     pub fn queries(&self, namespace: &str, choice: &Choice) -> [ListStacksRequest; 2] {
@@ -94,6 +99,7 @@ impl StackIdentity {
         let tags = [self.tag(), self.written_tag(), self.source_tag()].into_iter();
         let tags = tags.chain(self.recorded_tags().cloned());
         let names = self.names.iter().chain([&self.legacy_name]);
+        let names = names.chain(&self.declared_name);
         [
             ListStacksRequest {
                 tags_any: tags.chain(self.backend_tag()).collect(),
@@ -181,9 +187,12 @@ impl StackIdentity {
         }
         self.check_initialized(stacks)?;
         let is_free = |name: &&String| stacks.iter().all(|stack| stack.name != **name);
-        let mut free = self.names.iter().filter(is_free);
+        let mut free = self.new_names().iter().filter(is_free);
         let name = free.next().ok_or_else(|| Refusal {
-            message: format!("other stacks have the names {}", self.names.join(", ")),
+            message: format!(
+                "other stacks have the names {}",
+                self.new_names().join(", ")
+            ),
             hint: "choose a name with --stack NAME".into(),
         })?;
         let mut related = Vec::from_iter(stacks.iter().filter_map(|stack| self.relate(stack)));
@@ -238,7 +247,7 @@ impl StackIdentity {
     /// Fails if the user may mean another stack than `holder`, the stack that has this identity.
     fn check_unambiguous(&self, stacks: &[Stack], holder: &Stack) -> Result<(), Refusal> {
         // The first stack of a remote backend has the identity even if `--stack` named the stack.
-        let was_named = !self.names.contains(&holder.name) && holder.name != self.legacy_name;
+        let was_named = !self.names.contains(&holder.name) && !self.is_default_name(&holder.name);
         let sibling = stacks
             .iter()
             .find(|stack| was_named && self.is_named(stack));
@@ -358,7 +367,7 @@ impl StackIdentity {
     }
 
     fn is_default_name(&self, name: &str) -> bool {
-        name == self.default_name() || name == self.legacy_name
+        name == self.default_name() || name == self.names[0] || name == self.legacy_name
     }
 
     fn is_named(&self, stack: &Stack) -> bool {

@@ -72,6 +72,9 @@ pub struct StackIdentity {
     pub(super) former_prefix: Option<String>,
     /// The names for a new stack, in order of preference.
     pub(super) names: Vec<String>,
+    /// The name that the user has declared for a new stack, which then gets none of `names`.
+    pub(super) declared_name: Option<String>,
+    module: Identity,
     /// The default name of a stack that was created before stacks had identities.
     pub(super) legacy_name: String,
     pub(super) is_local: bool,
@@ -122,6 +125,8 @@ impl StackIdentity {
             source: module.with_workspace(if request.is_local { "." } else { &location }, '@'),
             former_prefix: former_prefix(request, &location),
             names: Vec::new(),
+            declared_name: None,
+            module: module.clone(),
             legacy_name: module.stack_name(&module.directory_name()),
             is_local: request.is_local,
             last_applied: None,
@@ -150,7 +155,30 @@ impl StackIdentity {
 
     /// Returns the name of a new stack, unless another stack has that name.
     pub fn default_name(&self) -> &str {
-        &self.names[0]
+        &self.new_names()[0]
+    }
+
+    /// Returns the names that a new stack can get, in order of preference.
+    pub(super) fn new_names(&self) -> &[String] {
+        match &self.declared_name {
+            Some(name) => std::slice::from_ref(name),
+            None => &self.names,
+        }
+    }
+
+    /// Makes `name` the only name that a new stack can get.
+    pub fn set_name(&mut self, name: String) {
+        self.declared_name = Some(name);
+    }
+
+    /// Returns whether [`Self::default_name`] comes from the directory, and not from the user.
+    pub fn has_derived_name(&self) -> bool {
+        self.declared_name.is_none()
+    }
+
+    /// Returns the canonical directory that stands for the root module, and the workspace.
+    pub fn root(&self) -> (&Path, &str) {
+        (self.module.home(), &self.module.workspace)
     }
 
     /// Returns whether the backend lacks a setting that selects the state, as it does before `init`.

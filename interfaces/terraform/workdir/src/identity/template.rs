@@ -2,16 +2,19 @@
 //!
 //! As for `.tf` files without a backend, a template is identified by its Git remote and its path.
 //! Outside a repository, the path may differ for every job. Another location therefore proves that
-//! a stack has another template only if both files are in one checkout.
+//! a stack has another template only if the remotes differ, or if both files are in one checkout.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{Refusal, Remote, repository_root};
+use super::{Remote, repository_root};
 use crate::environment::Environment;
 
 /// Separates a repository's address from a path in the repository.
 const SEPARATOR: &str = "//";
+
+/// Maximum number of local clones through which a remote is followed. Remotes can form a cycle.
+const MAX_LOCAL_CLONES: usize = 8;
 
 /// Where a template file is.
 #[derive(Debug)]
@@ -19,8 +22,10 @@ pub struct TemplateIdentity {
     /// `git:ADDRESS//PATH` or a path. Stacks store this text, which has no credentials.
     pub location: String,
     /// The canonical directory. The file itself may be a link that several environments share.
-    directory: PathBuf,
+    pub directory: PathBuf,
     file: PathBuf,
+    /// The address of the remote, followed by that remote's own if it is a local clone, and so on.
+    remotes: Vec<String>,
     environment: Environment,
 }
 
@@ -33,6 +38,8 @@ pub enum TemplateMatch {
     Unknown,
     /// The linked template exists in another directory of the same Git checkout.
     Different,
+    /// The linked template is in a repository with another remote.
+    OtherRemote,
 }
 
 impl TemplateIdentity {
@@ -43,13 +50,16 @@ impl TemplateIdentity {
         let directory = parent.canonicalize().unwrap_or_else(|_| parent.into());
         let file = directory.join(file.file_name().unwrap_or_default());
         let mut location = file.display().to_string();
+        let mut remotes = Vec::new();
         if let Some(top) = repository_root(&directory)
             && let Some(remote) = Remote::of(top)?
             && let Ok(path) = file.strip_prefix(top)
         {
             location = format!("git:{}{SEPARATOR}{}", remote.address(), path.display());
+            remotes = follow(remote.address());
         }
         Ok(Self {
+            remotes,
             location: location.replace(char::is_control, "_"),
             directory,
             file,
@@ -70,45 +80,13 @@ impl TemplateIdentity {
         self.location = location.replace(char::is_control, "_");
     }
 
-    /// Checks that this template may select the stack `name`, whose template is at `linked`. Returns
-    /// a warning if the stack may belong to another template.
-    ///
-    /// # Errors
-    ///
-    /// Refuses a stack that belongs to another template of this checkout.
-    pub fn check(&self, name: &str, linked: &str) -> Result<Option<String>, Refusal> {
-        let location = &self.location;
-        let separate = "to use a separate stack, pass --stack with another name to `anneal apply` \
-                        or `anneal destroy`";
-        let moved = format!(
-            "if the template has moved here, run: anneal apply FILE --stack {name} --move-identity"
-        );
-        match self.compare(linked) {
-            TemplateMatch::Same => Ok(None),
-            TemplateMatch::Unknown => Ok(Some(format!(
-                "stack {name} was applied from {linked}, but this template is {location}\n  \
-                 {separate}\n  {moved}"
-            ))),
-            TemplateMatch::Different => Err(Refusal {
-                message: format!(
-                    "stack {name} belongs to the template {linked}, but this template is \
-                     {location}; nothing was changed"
-                ),
-                hint: format!(
-                    "{separate}\n  to use stack {name} anyway, pass --stack {name} to those \
-                     commands, or its name to others\n  {moved}"
-                ),
-            }),
-        }
-    }
-
     /// Compares this template with the template at the location `linked`.
     pub fn compare(&self, linked: &str) -> TemplateMatch {
         // Paths ignore the doubled slash, so the clone of a local repository equals its origin.
         let [ours, theirs] = [self.location.as_str(), linked]
             .map(|location| Path::new(location.trim_start_matches("git:")).parent());
         let file = self.locate(linked);
-        let directory = (file.as_deref()).and_then(|file| file.parent()?.canonicalize().ok());
+        let directory = self.linked_directory(linked);
         if ours == theirs || directory.as_ref() == Some(&self.directory) {
             return TemplateMatch::Same;
         }
@@ -116,9 +94,17 @@ impl TemplateIdentity {
         let is_in_checkout = top.is_some() && directory.as_deref().and_then(repository_root) == top;
         if is_in_checkout && file.is_some_and(|file| file.is_file()) {
             TemplateMatch::Different
+        } else if linked.starts_with("git:") && !self.remotes.is_empty() && !self.has_remote(linked)
+        {
+            TemplateMatch::OtherRemote
         } else {
             TemplateMatch::Unknown
         }
+    }
+
+    /// Returns the canonical path that the directory of the location `linked` has here, if any.
+    pub fn linked_directory(&self, linked: &str) -> Option<PathBuf> {
+        self.locate(linked)?.parent()?.canonicalize().ok()
     }
 
     /// Returns the path that the location `linked` has here, unless it is in another repository.
@@ -126,9 +112,30 @@ impl TemplateIdentity {
         if !linked.starts_with("git:") {
             return Some(self.environment.path(linked));
         }
-        let (repository, path) = linked.rsplit_once(SEPARATOR)?;
+        let (_, path) = linked.rsplit_once(SEPARATOR)?;
         let top = repository_root(&self.directory)?;
-        let own = self.location.rsplit_once(SEPARATOR)?.0;
-        (repository == own).then(|| top.join(path))
+        self.has_remote(linked).then(|| top.join(path))
     }
+
+    /// Returns whether the location `linked` is in this repository, or in a local clone of it.
+    fn has_remote(&self, linked: &str) -> bool {
+        let location = linked.strip_prefix("git:");
+        let Some((address, _)) = location.and_then(|it| it.rsplit_once(SEPARATOR)) else {
+            return false;
+        };
+        let theirs = follow(address.to_owned());
+        theirs.iter().any(|address| self.remotes.contains(address))
+    }
+}
+
+/// Returns `address`, followed by the remote of each local clone that the last address names.
+fn follow(address: String) -> Vec<String> {
+    let upstream = |address: &String| {
+        if !address.starts_with('/') {
+            return None;
+        }
+        Some(Remote::of(Path::new(address)).ok()??.address())
+    };
+    let addresses = std::iter::successors(Some(address), upstream);
+    addresses.take(MAX_LOCAL_CLONES).collect()
 }

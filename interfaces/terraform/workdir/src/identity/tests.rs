@@ -453,11 +453,12 @@ fn templates_differ_only_if_both_are_in_one_checkout() {
     }
     let linked = "git:h/a/infra//prod/db.yaml";
     let clone = checkout("https://ci:token@h/a/infra.git");
-    assert_eq!(identity(&clone, "prod").check("db", linked).unwrap(), None);
-    identity(&clone, "staging").check("db", linked).unwrap_err();
+    let (own, staging) = (identity(&clone, "prod"), identity(&clone, "staging"));
+    assert_eq!(own.compare(linked), TemplateMatch::Same);
+    assert_eq!(staging.compare(linked), TemplateMatch::Different);
     let other = identity(&checkout("h:b/infra"), "staging");
     assert_eq!(other.location, "git:h/b/infra//staging/db.yaml");
-    assert!(other.check("db", linked).unwrap().is_some());
+    assert_eq!(other.compare(linked), TemplateMatch::OtherRemote);
 }
 
 #[test]

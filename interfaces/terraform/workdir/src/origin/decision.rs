@@ -161,8 +161,8 @@ pub(super) fn decide(situation: Situation) -> Verdict {
     let (imports, stops) = (start.imports_backend(), publishing == Publishing::Stops);
     let (is_local, is_planned) = (backend == BackendKind::Local, stage != Stage::Plan);
     let starts_empty = start == StartMode::Empty;
-    // Release 0.2.0 had none of these commands, flags and stacks. Its commands must not contact a
-    // remote backend, or begin to fail for an existing stack.
+    // Release 0.2.0 had none of these commands, flags and stacks. Its commands must not need a
+    // remote backend.
     let is_strict = is_compatible || imports || stops || matches!(basis, Imported | EmptyBackend);
     match (basis, content) {
         // Without a read, a `backend` block or a state file in the directory stops a new stack.
@@ -196,7 +196,6 @@ pub(super) fn decide(situation: Situation) -> Verdict {
         (_, Empty | Own) => Proceed,
         // The old backend may have been retired, or be out of this user's reach.
         (_, Unreadable) if !imports => Warn(Problem::Unreadable),
-        (File, Written) if !is_strict => Warn(Problem::Written),
         // A further stack of the configuration shares the backend with the first stack.
         (EmptyBackend, Written) if starts_empty && !stops => Warn(Problem::Written),
         // The stack may have been meant to ignore these objects, or may have deleted them.

@@ -43,6 +43,9 @@ pub struct Clearance {
     pub import: Option<Vec<u8>>,
     /// Whether the stack does not exist, and the backend has no objects.
     pub is_backend_empty: bool,
+    /// Whether the new stack takes over from a state that Terraform has written to the backend. The
+    /// readers of that state get outdated values unless the stack publishes.
+    pub succeeds_state: bool,
     /// The value for [`BackendPrecondition::needs_directory`].
     pub needs_directory: bool,
     pub warning: Option<String>,
@@ -139,9 +142,15 @@ impl<'a> Survey<'a> {
         let explain = |problem| self.explain(problem, claim.as_ref(), difference.as_ref());
         match decide(situation) {
             Verdict::Proceed => {}
-            Verdict::Import => clearance.import = self.state().map(|state| state.bytes.clone()),
+            Verdict::Import => {
+                clearance.import = self.state().map(|state| state.bytes.clone());
+                clearance.succeeds_state = true;
+            }
             Verdict::StartEmpty => {
                 clearance.is_backend_empty = true;
+                // A state without objects can still have outputs.
+                clearance.succeeds_state = (self.state())
+                    .is_some_and(|state| !state.is_empty() && state.publisher.is_none());
                 clearance.warning = match situation.start {
                     _ if situation.is_destroy => None,
                     StartMode::Backend => Some(format!("{NOTHING_TO_IMPORT}\n  {NEEDS_CONSENT}")),

@@ -7,14 +7,16 @@ use std::str::FromStr;
 
 use anneal_proto::v1::{self, variable_source::Kind};
 use anneal_tf_modules::address::{InstanceAddress, Target};
-use anneal_tf_modules::{InputSource, Loaded, encrypts_plans, enforces_encryption};
+use anneal_tf_modules::{InputSource, Loaded};
 use anneal_tf_plan_io::files::Phase;
-use anneal_tf_syntax::{Diagnostic, Diagnostics, Source, has_errors, parse_file};
+use anneal_tf_syntax::{Diagnostic, Diagnostics};
 use anneal_tf_value::{Value, json};
 
 use super::session::Session;
 use super::tasks::check;
 use crate::backend::StateLocation;
+use crate::caller_inputs;
+use crate::encryption;
 use crate::environment::Environment;
 use crate::identity::StackIdentity;
 use crate::inputs::{Listing, LoadedRoot};
@@ -85,8 +87,8 @@ pub(super) fn prepare(
         variables: variables.filter_map(|it| encode(it, is_declared)).collect(),
         targets: options.targets.to_vec(),
         destroy: options.is_destroy,
-        requires_encryption: config.root().module.enforces_encryption
-            || encryption_variable(environment).is_some_and(|it| enforces_encryption(&it.0)),
+        requires_encryption: config.root().module.encrypts_state
+            || encryption::encrypts_state(environment),
         ..Default::default()
     };
     let mut files = Vec::new();
@@ -105,6 +107,14 @@ pub(super) fn prepare(
             diagnostics,
         )?;
         listing.describe_upload(&mut configuration, &files);
+        let upload = caller_inputs::Upload {
+            loaded: &loaded,
+            layout: &layout,
+            cwd,
+            settings: &configuration,
+            files: &files,
+        };
+        configuration.caller_inputs = caller_inputs::list(environment, &upload, limits);
     } else {
         configuration.local_directory = top.display().to_string();
         configuration.cwd.clone_from(&session.cwd);
@@ -115,8 +125,8 @@ pub(super) fn prepare(
         storable_variables: storable_variables(&loaded),
         files,
         terraform_state: session.unused_state(config),
-        usage: Usage::of_config(environment, config),
-        encryption: encryption(environment, &loaded),
+        usage: Usage::of_config(config),
+        encryption: plan_encryption(environment, &loaded),
         state_location: session.state_location(&config.root().module, &loaded.inputs),
     })
 }
@@ -166,21 +176,11 @@ fn list_inputs(
     })
 }
 
-fn encryption(environment: &Environment, loaded: &Loaded) -> Option<&'static str> {
+fn plan_encryption(environment: &Environment, loaded: &Loaded) -> Option<&'static str> {
     if loaded.config.root().module.encrypts_plans {
         return Some("the `encryption` block");
     }
-    let (body, errors) = encryption_variable(environment)?;
-    (has_errors(&errors) || encrypts_plans(&body)).then_some("TF_ENCRYPTION")
-}
-
-fn encryption_variable(environment: &Environment) -> Option<(anneal_tf_syntax::Body, Diagnostics)> {
-    let text = environment.setting("TF_ENCRYPTION")?.display().to_string();
-    let is_json = text.trim_start().starts_with('{');
-    Some(parse_file(&Source::new(
-        if is_json { ".json" } else { "" },
-        text,
-    )))
+    encryption::encrypts_plans(environment).then_some("TF_ENCRYPTION")
 }
 
 /// A plan's variables, split into those that may be saved to a plan file and the ephemeral

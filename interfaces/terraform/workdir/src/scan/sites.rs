@@ -1,7 +1,9 @@
 //! Finds the expressions of a module that may read files, without provider schemas.
 
 use anneal_tf_modules::address::{Name, ResourceMode};
-use anneal_tf_modules::{Condition, Connection, Module, Provisioner, Repetition, Resource};
+use anneal_tf_modules::{
+    Condition, Connection, Module, Provisioner, ProvisionerWhen, Repetition, Resource,
+};
 use anneal_tf_syntax::{Block, Body, Call, Expr, ExprKind};
 
 /// Words in the name of an argument whose value a provider or a provisioner reads from disk, as in
@@ -52,6 +54,10 @@ pub(crate) struct Sites {
     pub(crate) type_name: Option<Name>,
     /// Whether the block is a provisioner or a connection, which no plan runs.
     pub(crate) is_apply_only: bool,
+    /// When the block runs, if it is a provisioner.
+    pub(crate) provisioner: Option<ProvisionerWhen>,
+    /// Whether the block is a `provider` block, or is nested in such a block.
+    pub(crate) is_provider: bool,
     /// The patterns of the files that the provider leaves out of a directory.
     pub(crate) excludes: Option<Expr>,
     /// Whether the block packs its directory as uploaded. A block with `depends_on` may instead pack
@@ -96,7 +102,8 @@ impl Sites {
         }
         for provider in module.providers.values() {
             sites.add_block(for_each(&provider.for_each), |block| {
-                block.add_body(&provider.body)
+                block.is_provider = true;
+                block.add_body(&provider.body);
             });
         }
         for call in module.module_calls.values() {
@@ -142,6 +149,7 @@ impl Sites {
             coverage: self.coverage,
             repetition,
             is_apply_only: self.is_apply_only,
+            is_provider: self.is_provider,
             ..Self::default()
         };
         fill(&mut block);
@@ -176,6 +184,7 @@ impl Sites {
         for provisioner in provisioners {
             self.add_block(Repetition::Single, |block| {
                 block.is_apply_only = true;
+                block.provisioner = Some(provisioner.when);
                 block.opens_paths = true;
                 block.add_body(&provisioner.body);
             });

@@ -75,6 +75,21 @@ impl GitIgnore {
 
     /// Returns whether Git ignores `name` itself, unless a `!` rule in `.terraformignore` matches.
     pub(super) fn ignores(&mut self, name: &Path, is_directory: bool) -> bool {
+        match self.last_rule(name, is_directory) {
+            Some(matches) => matches && !self.tracked.contains(name),
+            None => self.untracked.contains(name),
+        }
+    }
+
+    /// Returns whether the rules ignore a new file in `directory`, whatever its name.
+    pub(super) fn ignores_contents(&mut self, directory: &Path) -> bool {
+        // Only a wildcard matches this name.
+        self.last_rule(&directory.join("\0"), false) == Some(true)
+            || self.last_rule(directory, true) == Some(true)
+    }
+
+    /// Returns whether the rule that decides about `name` ignores it, or `None` without such a rule.
+    fn last_rule(&mut self, name: &Path, is_directory: bool) -> Option<bool> {
         for parent in name.ancestors().skip(1) {
             if !parent.starts_with(&self.repository) {
                 break;
@@ -86,10 +101,10 @@ impl GitIgnore {
             if !rules.is_empty()
                 && let Some(matches) = rules.ignores_entry(&names_below(parent, name), is_directory)
             {
-                return matches && !self.tracked.contains(name);
+                return Some(matches);
             }
         }
-        self.untracked.contains(name)
+        None
     }
 
     fn read_rules(&mut self, directory: &Path) {

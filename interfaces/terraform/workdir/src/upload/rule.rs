@@ -1,13 +1,14 @@
 //! Completes an upload after the scan: the paths that strings name, the rest of the repository, and
 //! the files that Git ignores but a program may open.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anneal_proto::v1::VariableSource;
 use anneal_tf_modules::Config;
 use anneal_tf_syntax::{Diagnostic, Diagnostics, printable};
 
-use super::walk::{Scope, Selection};
+use super::walk::{Scope, Selection, is_hidden};
 use crate::path::normalized;
 
 /// Maximum length of a string that is checked for being a path, in bytes.
@@ -46,18 +47,44 @@ pub(super) fn complete(
         }
     }
     selection.add_included()?;
-    for name in Vec::from_iter(
-        selection
-            .git_ignored
-            .clone()
-            .into_iter()
-            .filter(|_| may_open_any),
-    ) {
-        if let Err(reason) = selection.attempt(|it| it.add_tree_in(&name, Scope::Temporary)) {
-            warnings.push(omission(&name, &reason));
-        }
+    if may_open_any {
+        warnings.extend(add_ignored(selection));
     }
     Ok(warnings)
+}
+
+/// Adds the paths in the modules that Git ignores. A directory is sent whole or not at all, because
+/// a program cannot tell that files are missing. Any other hidden path, such as `.env`, belongs to
+/// the user's tools and stays behind.
+fn add_ignored(selection: &mut Selection) -> Diagnostics {
+    let ignored = selection.git_ignored.clone();
+    let mut directories = BTreeSet::from_iter(ignored.iter().filter_map(|name| name.parent()));
+    directories.retain(|directory| selection.holds_only_ignored(directory));
+    let mut wanted = BTreeSet::new();
+    for name in &ignored {
+        let outermost = name
+            .ancestors()
+            .filter(|it| directories.contains(it))
+            .last();
+        if outermost.is_some() || !is_hidden(name) {
+            wanted.insert(outermost.unwrap_or(name));
+        } else if !selection.is_uploaded(name) {
+            selection.omitted.insert(name.clone());
+        }
+    }
+    let mut warnings = Diagnostics::new();
+    for name in wanted {
+        // Only the ignored paths of a walked directory are left to add.
+        let mut parts = ignored
+            .range(name.to_owned()..)
+            .take_while(|it| it.starts_with(name));
+        let add =
+            |it: &mut Selection| parts.try_for_each(|part| it.add_tree_in(part, Scope::Temporary));
+        if let Err(reason) = selection.attempt(add) {
+            warnings.push(omission(name, &reason));
+        }
+    }
+    warnings
 }
 
 fn omission(name: &Path, reason: &Diagnostic) -> Diagnostic {

@@ -48,7 +48,10 @@ impl Upload {
             ".terraformignore",
             "\u{feff}*.log\r\n!kept.key\r\n/.*ignore",
         );
-        write(".gitignore", ".env\n*.key\ncache/");
+        write(
+            ".gitignore",
+            ".env\n*.key\ncache/\nenvs/app/out/*\n**/allowed/*\n!**/allowed/*.py",
+        );
         std::os::unix::fs::symlink("..", repository.join("out")).unwrap();
         let mut loader = MemoryLoader::new([("main.tf", main), ("child/main.tf", child)]);
         let mut errors = Vec::new();
@@ -289,14 +292,19 @@ fn program_gets_the_repository_without_its_ignored_and_private_files() {
 }
 
 #[test]
-fn program_gets_the_ignored_files_of_its_module_unless_they_are_hidden() {
-    let files = [".env", "a.key", "cache/.npmrc", "cache/token.js"];
-    let files = files.map(|name| format!("envs/app/{name}")).join(" ");
-    let upload = Upload::of(PROGRAM, "", &files);
-    assert_eq!(upload.temporary(), ["app/a.key", "app/cache/token.js"]);
+fn program_gets_ignored_directories_whole_but_no_other_hidden_path() {
+    let sent = "a.key cache/.htaccess cache/.well-known/a cache/token.js out/.htaccess out/a";
+    let files = format!("{sent} .env allowed/.env allowed/a.py src/.env");
+    let files = Vec::from_iter(files.split(' ').map(|name| format!("envs/app/{name}")));
+    let upload = Upload::of(PROGRAM, "", &files.join(" "));
+    assert_eq!(upload.temporary().join(" ").replace("app/", ""), sent);
     let inventory = upload.configuration.inventory.unwrap();
-    assert_eq!(inventory.temporary_paths, ["a.key", "cache"]);
-    assert_eq!(inventory.omitted_paths, [".env", "cache/.npmrc"]);
+    let noted = ["a.key", "cache", "out/.htaccess", "out/a"];
+    assert_eq!(inventory.temporary_paths, noted);
+    assert_eq!(
+        inventory.omitted_paths,
+        [".env", "allowed/.env", "src/.env"]
+    );
 }
 
 #[test]

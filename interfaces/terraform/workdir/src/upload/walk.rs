@@ -7,6 +7,7 @@ mod exclusion;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ffi::OsString;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io, num::NonZero, panic::resume_unwind, thread};
 
@@ -31,6 +32,9 @@ const ENTRY_BYTES: usize = 8;
 
 /// Fewer files are read in less time than another thread takes to start.
 const MIN_FILES_PER_THREAD: usize = 256;
+
+/// The widest mode that a member gives an uploaded directory.
+const PUBLIC_DIRECTORY: u32 = 0o755;
 
 const IGNORE_HINT: &str = "To exclude files from the upload, list them in .terraformignore.";
 
@@ -87,8 +91,11 @@ pub(super) struct Selection {
     pub(super) inventory: BTreeMap<PathBuf, Kind>,
     /// The selected files that only a program may need.
     pub(super) temporary: BTreeSet<PathBuf>,
-    /// The ignored paths that a program does not get: hidden ones, and links out of the project.
+    /// The ignored paths that a program does not get: hidden ones outside ignored directories, and
+    /// links out of the project.
     pub(super) omitted: BTreeSet<PathBuf>,
+    /// The modes of the walked directories that group or others cannot read.
+    pub(super) private_directories: BTreeMap<PathBuf, u32>,
     /// The selected files that may be unreadable, or saved plans.
     unchecked: HashSet<PathBuf>,
     /// The changes of the running [`Self::attempt`].
@@ -104,7 +111,7 @@ pub(super) enum Scope {
     Named,
     /// Passes over ignored paths. The run may never open the others, so none is an error.
     Repository,
-    /// Takes ignored paths as temporary files, except for hidden ones. No path is an error.
+    /// Takes ignored paths as temporary files. No path is an error.
     Temporary,
 }
 
@@ -135,6 +142,7 @@ impl Selection {
             modules: BTreeSet::new(),
             temporary: BTreeSet::new(),
             omitted: BTreeSet::new(),
+            private_directories: BTreeMap::new(),
             unchecked: HashSet::new(),
             journal: Vec::new(),
             packages: Vec::new(),
@@ -267,6 +275,18 @@ impl Selection {
     fn is_in_ignored(&mut self, directory: &Path) -> bool {
         let mut ancestors = directory.ancestors();
         ancestors.any(|name| self.is_git_ignored(name, true))
+    }
+
+    /// Returns whether `directory` was walked although it is for ignored files alone, as after the
+    /// rule `dist/*` or with a tracked `.gitkeep`.
+    pub(super) fn holds_only_ignored(&mut self, directory: &Path) -> bool {
+        let below = self.files.range(directory.to_owned()..);
+        let mut below = below.take_while(|(name, _)| name.starts_with(directory));
+        // A repository may ignore everything but its sources, and so also its `.env`.
+        let has_sources = below.any(|(name, _)| {
+            !is_hidden(name) && !name.ancestors().any(|it| self.git_ignored.contains(it))
+        });
+        !has_sources && (self.git.as_mut()).is_some_and(|git| git.ignores_contents(directory))
     }
 
     /// Adds the path that a string names, if the walk of the modules has left the path out.
@@ -462,6 +482,12 @@ impl Selection {
             }
         }
         levels.pop();
+        let mode = fs::metadata(&path).map_or(PUBLIC_DIRECTORY, |it| it.permissions().mode());
+        // The member must be able to use its copy.
+        let mode = (mode & PUBLIC_DIRECTORY) | 0o700;
+        if mode != PUBLIC_DIRECTORY {
+            self.private_directories.insert(directory.to_owned(), mode);
+        }
         self.record(directory, Kind::Directory)
     }
 
@@ -481,16 +507,10 @@ impl Selection {
         };
         let is_passed_over = match scope {
             Scope::Module | Scope::Repository => self.is_git_ignored(name, is_directory),
-            Scope::Named => false,
-            Scope::Temporary => {
-                (name.file_name()).is_some_and(|it| it.as_encoded_bytes()[0] == b'.')
-            }
+            Scope::Named | Scope::Temporary => false,
         };
         if is_passed_over {
             (self.git_ignored).extend((scope == Scope::Module).then(|| name.to_owned()));
-            if scope == Scope::Temporary && !self.is_uploaded(name) {
-                self.omitted.insert(name.to_owned());
-            }
             self.record(name, kind)
         } else if is_directory {
             self.walk(name, levels, scope)
@@ -546,6 +566,10 @@ impl Selection {
         let summary = format!("cannot upload {}: {excess}", name.display());
         Err(Diagnostic::error(summary).with_detail(IGNORE_HINT))
     }
+}
+
+pub(super) fn is_hidden(path: &Path) -> bool {
+    (path.file_name()).is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
 }
 
 pub(crate) fn is_absent(error: &io::Error) -> bool {

@@ -143,13 +143,14 @@ fn concurrent_preparations_get_their_own_results() {
         let installed = format!("{data_dir}/modules/installed");
         assert_eq!(configuration.modules[0].directory, installed);
         assert!(root.join(installed).join("main.tf").exists());
-        let needed = Vec::from_iter(prepared.usage.shell_variables);
-        assert_eq!(needed, [format!("NEEDS_{name}")]);
 
         let identity = value(run::identify(&invocation, true));
         assert_eq!(identity.default_name(), format!("app-{name}"));
 
         let upload = value(prepare(&invocation, true));
+        let needed = upload.configuration.caller_inputs.into_iter();
+        let needed = Vec::from_iter(needed.map(|input| input.name));
+        assert_eq!(needed, [format!("NEEDS_{name}")]);
         let names = Vec::from_iter(upload.files.into_iter().map(|(name, _)| name));
         assert!(names.contains(&format!("shared/{name}.tf")), "{names:?}");
         assert!(!names.contains(&"app/own.tfvars".to_owned()), "{names:?}");

@@ -1,5 +1,6 @@
 //! Integration tests of loading, installing and planning configurations.
 
+mod caller_inputs;
 mod environment;
 mod history;
 mod inputs;

@@ -6,8 +6,9 @@ use anneal_definition::value::Value;
 use anneal_definition::{DeletionPolicy, DriftPolicy, Meta, Placement, ReplacementPolicy};
 use serde_json::Value as Json;
 
-use crate::compile::fold::{Folder, PLACEHOLDER};
+use crate::compile::fold::Folder;
 use crate::compile::ignore_changes;
+use crate::eval::PLACEHOLDER;
 use crate::field_path::Step;
 use crate::tree::Entry;
 

@@ -12,6 +12,9 @@ use serde_json::{Map, Value as Json};
 
 use crate::eval::function::{self, Function, stack_id};
 
+/// The type that ignores its properties and has no attributes.
+pub(crate) const PLACEHOLDER: &str = "OS::Heat::None";
+
 /// Runs an evaluation and charges its work to the budget.
 fn metered<T>(job: impl FnOnce() -> Result<T, EvaluateError>) -> Result<T, EvaluateError> {
     budget::metered(&Limits::default(), || {
@@ -31,7 +34,7 @@ fn metered<T>(job: impl FnOnce() -> Result<T, EvaluateError>) -> Result<T, Evalu
 /// Evaluates a definition's properties. Fails if any referenced value is unknown.
 pub fn evaluate(body: &[u8], lookup: &dyn Lookup) -> Result<Evaluated, EvaluateError> {
     let (type_name, properties) = body::decode_resource(body, function::resolve)?;
-    let properties = metered(|| Evaluation::new(lookup, false).entries(properties))?;
+    let properties = metered(|| Evaluation::new(lookup, false).properties(&type_name, properties))?;
     let found = PointerCollector::in_entries(&properties);
     Ok(Evaluated {
         type_name,
@@ -46,7 +49,7 @@ pub fn evaluate_partial(
     lookup: &dyn Lookup,
 ) -> Result<PartlyEvaluated, EvaluateError> {
     let (type_name, properties) = body::decode_resource(body, function::resolve)?;
-    let properties = metered(|| Evaluation::new(lookup, true).entries(properties))?;
+    let properties = metered(|| Evaluation::new(lookup, true).properties(&type_name, properties))?;
     let found = PointerCollector::in_entries(&properties);
     let properties = json_entries(properties);
     Ok(PartlyEvaluated {
@@ -110,6 +113,30 @@ impl<'a> Evaluation<'a> {
             limits: Limits::default(),
             gathered_bytes: 0,
         }
+    }
+
+    /// Evaluates the properties of a resource. Heat never evaluates those of a placeholder, which
+    /// often stands for a disabled resource and reads the null attributes of another placeholder. A
+    /// placeholder therefore loses a property that cannot be computed, instead of failing.
+    fn properties(&mut self, type_name: &str, entries: Entries) -> Result<Entries, EvaluateError> {
+        if type_name != PLACEHOLDER {
+            return self.entries(entries);
+        }
+        let mut evaluated = Entries::with_capacity(entries.len());
+        for (key, value) in entries {
+            self.path.clear();
+            push_pointer(&mut self.path, &key);
+            match self.value(value) {
+                Ok(value) => drop(evaluated.insert(key, value)),
+                // The size limit protects the member, so it holds for every type.
+                Err(error) if self.gathered_bytes > self.limits.gathered_bytes => {
+                    return Err(error);
+                }
+                Err(EvaluateError::Function { .. } | EvaluateError::Value { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(evaluated)
     }
 
     fn entries(&mut self, entries: Entries) -> Result<Entries, EvaluateError> {
@@ -401,6 +428,17 @@ mod tests {
             Json::Object(partial.properties),
             json!({"a": 1, "b": [null]})
         );
+    }
+
+    #[test]
+    fn placeholder_omits_a_property_that_cannot_be_computed() {
+        let lookup = Attributes(vec![("disabled", "port", Json::Null, false)]);
+        let body = br#"{"properties":{"a":{"$call":["digest",["md5",
+            {"$call":["get_attr",["disabled","port"]]}]]},"b":1},"type":"OS::Heat::None","v":1}"#;
+        let evaluated = evaluate(body, &lookup).unwrap();
+        assert_eq!(Json::Object(evaluated.properties), json!({"b": 1}));
+        let planned = evaluate_partial(body, &lookup).unwrap();
+        assert_eq!(Json::Object(planned.properties), json!({"b": 1}));
     }
 
     #[test]

@@ -333,7 +333,9 @@ fn values_that_multiply_are_stopped_before_they_are_allocated() {
         (yaql("('ab' * 2000000) =~ '[ab]*a[ab]{5000}c'"), STEPS),
     ];
     for (value, expected) in cases {
-        let files = [("a.yaml", resources(json!({ "r": holding(value) })))];
+        // A placeholder would only omit a value that is too long.
+        let resource = json!({ "type": "OS::Heat::Value", "properties": { "value": value } });
+        let files = [("a.yaml", resources(json!({ "r": resource })))];
         assert_rejected(&files, &limits, expected);
     }
     let empty = resources(json!({ "r": holding(yaql("[] * 1000000000000000000")) }));

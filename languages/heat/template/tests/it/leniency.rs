@@ -458,11 +458,15 @@ fn json_parameter_holds_a_string_or_null_and_keeps_it_when_supplied_again() {
 }
 
 #[test]
-fn placeholder_ignores_properties_with_an_unknown_parameter() {
+fn placeholder_ignores_properties_that_cannot_be_computed() {
     let template = |value: &str| {
         format!("resources: {{r: {{type: OS::Heat::None, properties: {{a: {value}, b: 1}}}}}}")
     };
-    for value in ["{get_param: zz}", "{list_join: [',', [{get_param: zz}]]}"] {
+    for value in [
+        "{get_param: zz}",
+        "{list_join: [',', [{get_param: zz}]]}",
+        "{str_split: [',', a, 3]}",
+    ] {
         let compiled = compile_ok(&template(value), &[]);
         assert_eq!(properties(&compiled, "r"), json!({"b": 1}));
         assert_warns(&compiled, "OS::Heat::None ignores the property");

@@ -1,4 +1,5 @@
-//! Compiles preconditions, postconditions and validations that depend on managed resources.
+//! Compiles preconditions, postconditions and validations that depend on managed resources, or that
+//! the plan cannot decide, for example because they call `timestamp`.
 //!
 //! Such conditions are checked during the apply by generated resources, which fail if a condition
 //! is false. The plan has already checked all other conditions.

@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use anneal_tf_modules::Resource;
 use anneal_tf_modules::address::{ConfigResource, InstanceAddress, ResourceMode};
-use anneal_tf_plan::{Action, Context, PlannedChanges, ProviderInstance, block_schema};
+use anneal_tf_plan::{
+    Action, CheckStatus, Context, PlannedChanges, ProviderInstance, block_schema,
+};
 use anneal_tf_syntax::Diagnostic;
 use anneal_tf_value::schema::Schema;
 use anneal_tf_value::{Marks, Step, Type, Value};
@@ -46,6 +48,11 @@ pub(super) fn collect<'a>(
         plan,
         blocks.filter(|it| it.resource.mode == ResourceMode::Managed),
     );
+    let undecided = plan
+        .checks
+        .iter()
+        .filter(|it| it.status() == CheckStatus::Unknown);
+    let undecided = BTreeSet::from_iter(undecided.map(|it| it.address.as_str()));
     let stored = plan.prior_state.resources.iter();
     let mut planned: BTreeMap<_, _> = stored
         .filter(|(address, _)| address.resource.mode == ResourceMode::Data)
@@ -69,6 +76,10 @@ pub(super) fn collect<'a>(
         if block.check.is_some() || block.address.mode == ResourceMode::Ephemeral {
             continue;
         }
+        // Only a resource of the stack has its conditions checked during the apply, and can hold
+        // back its dependents until then.
+        let is_inlined = !live.contains(&declaration)
+            && (undecided.is_empty() || !undecided.contains(declaration.to_string().as_str()));
         let mut known_type: Option<(Arc<Schema>, Value)> = None;
         for key in keys {
             let wanted = resource.instance(key.clone());
@@ -87,7 +98,7 @@ pub(super) fn collect<'a>(
                 }
                 continue;
             };
-            if !live.contains(&declaration) && value.is_wholly_known() {
+            if is_inlined && value.is_wholly_known() {
                 terms.insert(address, value.clone().into());
                 continue;
             }

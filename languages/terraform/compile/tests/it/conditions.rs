@@ -97,3 +97,49 @@ fn auxiliary_names_are_not_addresses() {
         );
     }
 }
+
+#[test]
+fn data_source_is_inlined_only_if_the_plan_decides_its_conditions() {
+    let compile = |kind: &str, condition: &str| {
+        let child = format!(
+            r#"
+            locals {{ expiry = "1960-01-01T00:00:00Z" }}
+            data "local_file" "licence" {{
+              filename = "f"
+              lifecycle {{
+                {kind} {{
+                  condition     = {condition}
+                  error_message = "Expired."
+                }}
+              }}
+            }}
+            resource "fake_server" "user" {{ depends_on = [data.local_file.licence] }}
+            "#
+        );
+        let main = r#"module "m" { source = "./m" }"#;
+        compiled(&Setup::load(
+            &[("main.tf", main), ("m/main.tf", &child)],
+            &[],
+        ))
+    };
+    let (data, user) = (
+        "module.m/data.local_file.licence",
+        "module.m/fake_server.user",
+    );
+    for (kind, waiter) in [("precondition", data), ("postcondition", user)] {
+        let expired = compile(kind, r#"timecmp(local.expiry, timestamp()) > 0"#);
+        let check = format!("{data}:{kind}");
+        assert_eq!(
+            properties(&expired, &check, json!({}))["checks"],
+            json!([{ "passed": false, "message": "Expired." }])
+        );
+        assert!(definition(&expired, waiter).depends_on.contains(&check));
+        assert!(
+            definition(&expired, user)
+                .depends_on
+                .iter()
+                .any(|it| it == data)
+        );
+        assert_eq!(names(&compile(kind, r#"path.module != """#)), [user]);
+    }
+}

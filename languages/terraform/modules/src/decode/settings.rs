@@ -6,7 +6,7 @@ use anneal_tf_eval::evaluate_constant;
 use anneal_tf_syntax::{Attribute, Block, Content};
 
 use super::Decoder;
-use crate::module::{Module, ProviderMeta, encrypts_plans, enforces_encryption};
+use crate::module::{Module, ProviderMeta, encrypts_plans, encrypts_state};
 
 const ARGUMENTS: [&str; 3] = ["required_version", "experiments", "language"];
 const BLOCKS: [(&str, usize); 5] = [
@@ -121,7 +121,7 @@ impl Decoder {
         if let Some(block) = self.single(content, "encryption") {
             module.encryption = Some(block.span.clone());
             module.encrypts_plans |= encrypts_plans(&block.body);
-            module.enforces_encryption |= enforces_encryption(&block.body);
+            module.encrypts_state |= encrypts_state(&block.body);
         }
     }
 }

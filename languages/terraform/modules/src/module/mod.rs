@@ -3,6 +3,7 @@
 //! Each `span` is the header of the declaring block. Each `body` holds only the arguments that
 //! need a schema, without the meta-arguments.
 
+mod encryption;
 mod provider;
 mod refactoring;
 mod resource;
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 use anneal_tf_syntax::{Attribute, Block, Expr, Source, Span, Traversal};
 use anneal_tf_value::Type;
 
+pub use encryption::{encrypts_plans, encrypts_state};
 pub use provider::{PassedProvider, ProviderConfig, ProviderMeta, ProviderRef, RequiredProvider};
 pub use refactoring::{Import, ImportTarget, Moved, Removed};
 pub use resource::{
@@ -50,30 +52,8 @@ pub struct Module {
     pub encryption: Option<Span>,
     /// Whether an `encryption` block also applies to plan files.
     pub encrypts_plans: bool,
-    /// Whether an `encryption` block forbids an unencrypted state.
-    pub enforces_encryption: bool,
-}
-
-/// Returns whether the body of an `encryption` block has a `plan` block.
-pub fn encrypts_plans(encryption: &anneal_tf_syntax::Body) -> bool {
-    let content = encryption.content(|name| (name == "plan").then_some(0), &mut Vec::new());
-    content.blocks_of("plan").next().is_some()
-}
-
-/// Returns whether the body of an `encryption` block has `state { enforced = true }`. A value that is
-/// not a constant counts as true.
-pub fn enforces_encryption(encryption: &anneal_tf_syntax::Body) -> bool {
-    let content = encryption.content(|name| (name == "state").then_some(0), &mut Vec::new());
-    content.blocks_of("state").any(|state| {
-        let content = state
-            .body
-            .content(|name| (name == "fallback").then_some(0), &mut Vec::new());
-        content.attribute("enforced").is_some_and(|enforced| {
-            let value = anneal_tf_eval::evaluate_constant(&enforced.expr).ok();
-            value
-                .is_none_or(|value| value.as_bool() == Some(true) || value.as_str() == Some("true"))
-        })
-    })
+    /// Whether an `encryption` block asks for an encrypted state.
+    pub encrypts_state: bool,
 }
 
 impl Module {

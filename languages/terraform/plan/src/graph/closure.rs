@@ -54,6 +54,14 @@ impl Graph<'_> {
             NodeKind::Resource(resource) => {
                 let mut all = resource.body.traversals();
                 all.extend(traversals(resource.block.repetition.expr()));
+                // An ephemeral resource has a value only if its conditions hold.
+                if resource.block.address.mode == ResourceMode::Ephemeral {
+                    let lifecycle = &resource.block.lifecycle;
+                    for check in (lifecycle.preconditions.iter()).chain(&lifecycle.postconditions) {
+                        all.extend(check.condition.traversals());
+                        all.extend(check.error_message.traversals());
+                    }
+                }
                 self.referenced(node.module, &all)
             }
             _ => Vec::new(),

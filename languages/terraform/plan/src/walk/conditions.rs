@@ -38,6 +38,9 @@ pub(super) struct Subject<'a> {
     pub(super) name: &'a dyn Display,
     /// The error summary to report if a condition evaluates to false.
     pub(super) failure: &'a str,
+    /// Whether the block is an ephemeral resource. No resource of the stack can check its
+    /// conditions, so they are enforced whenever the apply opens the resource.
+    pub(super) is_ephemeral: bool,
 }
 
 impl Walk<'_> {
@@ -83,8 +86,9 @@ impl Walk<'_> {
     ) -> Option<Diagnostic> {
         let is_assertion = subject.kind == CheckKind::Check;
         let is_planning = self.mode == Mode::Plan;
-        let is_enforced =
-            is_planning || matches!(subject.kind, CheckKind::Variable | CheckKind::Output);
+        let is_enforced = is_planning
+            || matches!(subject.kind, CheckKind::Variable | CheckKind::Output)
+            || (self.mode == Mode::Late && subject.is_ephemeral);
         let (status, diagnostic) = match operands(condition, scope) {
             Err(error) => (CheckStatus::Error, Some(error)),
             Ok((Some(true), _)) => (CheckStatus::Pass, None),
@@ -173,6 +177,7 @@ impl Walk<'_> {
             kind: CheckKind::Check,
             name: &format!("check.{}", check.name),
             failure: "assertion failed",
+            is_ephemeral: false,
         };
         for site in self.values.sites(self.graph.nodes[id].module) {
             self.check(&check.assertions, &self.scope(site), &subject);

@@ -1,5 +1,7 @@
 //! Evaluates `import` blocks during planning, and reads the objects to import from their providers.
 
+use std::collections::BTreeMap;
+
 use anneal_budget as budget;
 use anneal_tf_eval::evaluate;
 use anneal_tf_modules::address::{InstanceAddress, InstanceKey, ModuleStep};
@@ -71,11 +73,18 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Imports and refreshes the objects that are not yet in the state.
+    /// Imports and refreshes the objects that are not yet in the state, and clears the taint of each
+    /// lost create whose object a block names.
     pub(super) fn import(&self, tasks: &mut [InstanceTask<'a>]) {
+        let mut lost = BTreeMap::new();
         for task in tasks.iter_mut().filter(|task| task.prior.is_some()) {
+            // OpenTofu would have no record of this object, and would import it.
+            if task.detail.import_id.is_some() && self.is_lost_create(task) {
+                lost.extend(task.prior.take().map(|it| (task.address.clone(), it)));
+                continue;
+            }
             let has_block = task.detail.import_id.take().is_some();
-            // Whoever writes the block means to keep the object, which this plan would delete.
+            // The block may be older than a requested taint or a failed create, which therefore win.
             if has_block && task.prior.as_ref().is_some_and(|prior| prior.tainted) {
                 let warning = Diagnostic::warning(
                     "the `import` block has no effect, because the state has a tainted object",
@@ -112,6 +121,33 @@ impl<'a> Walk<'a> {
                 self.report_for(task, [error]);
             }
         });
+        for task in tasks.iter_mut().filter(|task| !task.failed) {
+            if let Some(object) = lost.remove(&task.address) {
+                self.keep_lost_create(task, object);
+            }
+        }
+    }
+
+    /// Returns whether only a lost create, and no request, asks to replace the task's object.
+    fn is_lost_create(&self, task: &InstanceTask<'a>) -> bool {
+        let stored = task.previous_address.as_ref().unwrap_or(&task.address);
+        self.options.lost_creates.contains(stored) && !self.options.replace.contains(&task.address)
+    }
+
+    /// Puts the `object` of a lost create back in place of the object that the task has imported.
+    /// Unlike an import, the stored object has the arguments that only a deletion reads.
+    fn keep_lost_create(&self, task: &mut InstanceTask<'a>, object: StateObject) {
+        if is_other_object(task.prior_value(), &object.value) {
+            let summary =
+                "the `import` block names another object than the interrupted create has made";
+            let advice = "To keep the object of that create, correct the block's id. To replace \
+                          the object, remove the block.";
+            return self.report_for(task, [Diagnostic::error(summary).with_detail(advice)]);
+        }
+        task.prior = Some(StateObject {
+            tainted: false,
+            ..object
+        });
     }
 
     pub(super) fn check_imports(&self) {
@@ -124,6 +160,19 @@ impl<'a> Walk<'a> {
             (self.report).push(Diagnostic::error(summary).at(&import.span));
         }
     }
+}
+
+/// Returns whether a provider has reported different ids or ARNs for two objects of one type.
+fn is_other_object(one: &Value, other: &Value) -> bool {
+    let text = |object: &Value, name: &str| {
+        let (value, _) = object.get(name)?.unmark();
+        let text = value.as_str().filter(|text| !text.is_empty());
+        text.map(str::to_owned)
+    };
+    ["id", "arn"].into_iter().any(|name| {
+        let both = text(one, name).zip(text(other, name));
+        both.is_some_and(|(ours, theirs)| ours != theirs)
+    })
 }
 
 /// Marks the sensitive attributes of a newly imported object. The object is not in the state yet,

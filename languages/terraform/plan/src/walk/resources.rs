@@ -358,5 +358,6 @@ fn subject<'s>(block: &'s Resource, failure: &'s str) -> Subject<'s> {
         kind: CheckKind::Resource,
         name: &block.address,
         failure,
+        is_ephemeral: block.address.mode == ResourceMode::Ephemeral,
     }
 }

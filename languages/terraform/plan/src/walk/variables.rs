@@ -31,6 +31,7 @@ impl<'a> Walk<'a> {
             kind: CheckKind::Variable,
             name: &format!("var.{}", variable.name),
             failure: &format!("invalid value for variable `{}`", variable.name),
+            is_ephemeral: false,
         };
         for site in self.values.sites(module) {
             self.check(&variable.validations, &self.scope(site), &subject);
@@ -106,6 +107,7 @@ impl<'a> Walk<'a> {
             kind: CheckKind::Output,
             name: &format!("output.{}", output.name),
             failure: "precondition failed",
+            is_ephemeral: false,
         };
         self.store(id, |walk, scope| {
             (walk.check(&output.preconditions, scope, &subject))

@@ -4,6 +4,7 @@ mod deferral;
 mod deprecations;
 mod fake;
 mod harness;
+mod late;
 mod limits;
 mod modes;
 mod providers;

@@ -1,6 +1,6 @@
 //! Provider configurations, and the requests that providers receive.
 
-use anneal_tf_plan::{ActionReason, State, plan, validate};
+use anneal_tf_plan::{Action, ActionReason, State, plan, validate};
 
 use crate::harness::{Setup, actions, assert_contains, messages, render};
 
@@ -129,6 +129,34 @@ fn an_import_block_for_a_tainted_object_warns() {
     assert_eq!(warnings(&state), "");
     (state.resources.values_mut()).for_each(|object| object.tainted = true);
     assert_contains(&warnings(&state), &["has no effect", "untaint"]);
+}
+
+#[test]
+fn an_import_block_keeps_the_object_of_a_lost_create() {
+    let mut state = Setup::new(SERVER).apply();
+    let (address, object) = state.resources.iter_mut().next().unwrap();
+    object.tainted = true;
+    let address = address.clone();
+    let id = object.value.get("id").unwrap().as_str().unwrap().to_owned();
+    let with_block = |id: &str| {
+        let block = format!("import {{\nto = fake_server.a\nid = {id:?}\n}}");
+        let mut setup = Setup::new(&format!("{SERVER}\n{block}"));
+        setup.options.lost_creates.insert(address.clone());
+        setup
+    };
+    let mut setup = with_block(&id);
+    let plan = setup.plan(&state);
+    assert_eq!(plan.resources[0].action, Action::NoOp);
+    assert!(plan.has_changes());
+
+    setup.options.replace.push(address.clone());
+    assert_eq!(
+        actions(&setup.plan(&state)),
+        ["fake_server.a delete,create"]
+    );
+
+    let error = with_block("mistyped").try_plan(&state).err().unwrap();
+    assert_contains(&error, &["names another object"]);
 }
 
 #[test]

@@ -133,6 +133,7 @@ impl Api {
             configuration: (language == Language::Configuration).then(Default::default),
             by: job.root.by.clone(),
             grants: job.root.grants.clone(),
+            has_limited_author: job.root.has_limited_author,
             refresh: job.root.refresh,
             stored_source: true,
             returns_outputs: true,

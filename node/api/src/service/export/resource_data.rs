@@ -51,6 +51,35 @@ pub(super) fn read(
     Ok(as_strings([(key, value)]))
 }
 
+/// Returns whether the `resource_data` of an instance has a generated secret, which an adoption
+/// without that data would replace or lose.
+pub(super) fn has_secrets(
+    rows: &Rows<'_>,
+    registry: &Registry,
+    type_name: &str,
+    instance: InstanceId,
+) -> io::Result<bool> {
+    let data = read(rows, registry, type_name, instance)?;
+    if data.as_object().is_none_or(Map::is_empty) {
+        return Ok(false);
+    }
+    match type_name {
+        "OS::Heat::RandomString" => Ok(true),
+        "OS::Nova::KeyPair" => Ok(data["private_key"] != ""),
+        // The secrets of other Heat types come from the template, or from the cloud.
+        _ if type_name.starts_with("OS::") || type_name.starts_with("AWS::") => Ok(false),
+        _ => {
+            let properties = parse(&rows.properties(instance)?.unwrap_or_default());
+            let is_generated = |name: &str, value: Value| {
+                properties[name].is_null() && !value.is_null() && value != ""
+            };
+            let mut attributes = rows.attributes(instance)?.into_iter();
+            Ok(attributes
+                .any(|(name, row)| row.sensitive && is_generated(&name, parse(&row.bytes))))
+        }
+    }
+}
+
 fn deployment(rows: &Rows<'_>, instance: InstanceId) -> io::Result<Value> {
     let outputs = rows.attributes(instance)?.into_iter();
     let outputs = outputs.filter(|(name, _)| !DEPLOYMENT_INTERNALS.contains(&&**name));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anneal_changes::submission::{SubmitError, from_compliance_error};
-use anneal_changes::submitter::ChangeContext;
+use anneal_changes::submitter::{Authorship, ChangeContext};
 use anneal_policy::{POOL_LABEL, Policy, Rule, ineffective_exclusions};
 use anneal_proto::v1::{self, PolicyWarning};
 use anneal_resource::compliance::{Compliance, ComplianceError};
@@ -144,6 +144,7 @@ impl Impact {
                 base: None,
                 by: None,
                 credentials: None,
+                authorship: Authorship::Inherited,
             };
             match api.submitter.change(&context, Change::Pause).await {
                 Ok(_) | Err(SubmitError::Rejected(Rejection::StackNotFound { .. })) => {}
@@ -189,8 +190,9 @@ fn unenforceable_process_limit(policy: &Policy) -> Option<PolicyWarning> {
 }
 
 pub(super) fn removed_default(before: &v1::NamespaceInfo) -> Option<PolicyWarning> {
-    let message = "the operators of every namespace without a policy can now run commands as the OS \
-                   user of the cluster members, which is often root";
+    let message = "in a namespace without a policy, cluster-wide operators can now run commands as \
+                   the OS user of the members, which is often root, and the stacks of roles that \
+                   are limited to namespaces run as `restricted`";
     (before.name == Policy::DEFAULT && before.policy.is_some())
         .then(|| warning("user", "", message.to_owned()))
 }

@@ -57,6 +57,11 @@ impl Api {
         }
         let inputs = UnstoredInputs::of(&message);
         inputs.add_to(&mut received)?;
+        if let Some(settings) = &mut received.header.configuration {
+            settings.set_caller_values(&message.caller_inputs);
+        }
+        // The review keeps the authorship of its planner, unless the caller adds to it.
+        received.header.has_limited_author |= caller.is_limited && !inputs.is_empty();
         self.prepare_standing_reads(&received.header).await?;
         entry.stored.last_request_id = message.request_id;
         entry.review.set_state(ReviewState::Applying);

@@ -5,6 +5,7 @@ use std::{io::Read as _, sync::Arc};
 use anneal_changes::configuration::last_apply::AppliedRoot;
 use anneal_changes::submission::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
 use anneal_plan_summary::history;
+use anneal_proto::conflict::Conflict;
 use anneal_proto::v1::{self, ReviewState, plan_document, text_part::Kind};
 use anneal_statemachine::access::Role;
 use anneal_telemetry::clock::now_ms;
@@ -192,6 +193,11 @@ impl Api {
             is_destructive,
         } = self.plan_for_review(received).await?;
         let summary = plan.summary.clone().unwrap_or_default();
+        // An approval accepts a plan, and its apply asks nobody.
+        let conflicts = Conflict::among(&summary.warnings);
+        if !conflicts.is_empty() {
+            return Err(to_status(SubmitError::Unaccepted(conflicts)));
+        }
         // A plan that has read none of the planned outputs has an id, like any other.
         let is_provisional = plan::has_planned_sources(&header) && summary.plan_id.is_empty();
         omit_planned_outputs(&mut submission);
@@ -250,6 +256,8 @@ impl Api {
         };
         if header.configuration.is_some() {
             plan.ephemeral_variables = ephemeral;
+            let stored = submission.header.iter().flat_map(|it| &it.configuration);
+            plan.caller_inputs = stored.flat_map(|it| it.caller_inputs.clone()).collect();
         }
         let content = v1::StoredReviewContent {
             submission: Some(submission),
@@ -285,6 +293,12 @@ impl Api {
             .map_err(|error| Status::internal(format!("cannot read the plan's inputs: {error}")))?;
         for read in &mut inputs.reads {
             read.reads_secrets = has_role(&header, Role::Operator, &read.namespace);
+            // The plan has the stack's own copies of these secrets, whatever the source has by now.
+            if !read.reads_secrets && header.keeps_secrets_of.contains(&read.namespace) {
+                for output in read.outputs.iter_mut().filter(|it| it.sensitive) {
+                    output.is_unneeded = true;
+                }
+            }
         }
         let mut plan = plan::collect(redactor.plan(items));
         // Whoever may view this namespace can read the review.
@@ -345,6 +359,7 @@ fn normalize(mut submission: v1::SubmitWhole) -> v1::SubmitWhole {
     (header.plan_id, header.in_full) = (None, false);
     header.reports_progress = false;
     header.returns_inputs = false;
+    header.accepted_conflicts.clear();
     if let Some(configuration) = &mut header.configuration {
         (configuration.color, configuration.terraform_json) = (false, false);
         configuration.extra_documents.clear();
@@ -372,6 +387,7 @@ fn omit_credentials(submission: &mut v1::SubmitWhole, received: &ReceivedSubmiss
         submission.texts.retain(|it| it.kind() != Kind::Environment);
         let choice = v1::ClusterCredentials::Unspecified;
         settings.choose_credentials(received.credentials.as_ref(), choice);
+        settings.forget_caller_values();
     } else if received.header.verb() == v1::Verb::Delete {
         (submission.texts).retain(|it| it.name != anneal_proto::passed::DOCUMENT);
     }

@@ -153,6 +153,7 @@ fn renewal_header(
         by: header.by.clone(),
         note: header.note.clone(),
         grants: header.grants.clone(),
+        has_limited_author: header.has_limited_author,
         delegated: header.delegated.clone(),
         ..Default::default()
     };
@@ -311,6 +312,9 @@ impl Api {
             return Err(refusal(id, "a Keystone login plans only its own requests"));
         }
         stored.grants = grants;
+        // Credentials and variables can decide what the author's code runs.
+        let adds_inputs = message.credentials.is_some() || !message.unstored_variables.is_empty();
+        stored.has_limited_author |= header.has_limited_author && adds_inputs;
         stored.request_id = header.request_id;
         let had_credentials = (stored.configuration.iter()).any(|it| it.passed.is_some());
         if had_credentials && let Some(credentials) = message.credentials {

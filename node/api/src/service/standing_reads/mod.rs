@@ -3,6 +3,8 @@
 //!
 //! An apply grants the read, and the cluster records the credential that had the role. A read ends
 //! when that credential is revoked or loses the role, or when the source's administrator ends it.
+//! Once the credential has expired, the read gets no new sensitive value: the cluster does not learn
+//! when an identity provider removes a user. Public outputs go on, because CI tokens last minutes.
 //! Reads within a namespace need no permission, because its operators can read all of its outputs.
 //!
 //! A stack without a record was last applied below feature level 5, and keeps the reads that it had.
@@ -15,14 +17,14 @@ mod source;
 use std::collections::BTreeMap;
 
 use anneal_changes::submitter::SubmitOutcome;
-use anneal_definition::source_stack::{SourceOutput, SourceStack};
+use anneal_definition::source_stack::{SourceOutput, SourceOutputs, SourceStack};
 use anneal_proto::v1::{self, stored_standing_reads::Read};
 use anneal_statemachine::{StateMachine, access::Role, id::StackId, record::RecordWrite};
 use anneal_telemetry::clock::now_ms;
 use tonic::Status;
 
 use self::record::ReaderRecord;
-pub(super) use self::record::{Lapse, reader_of};
+pub(super) use self::record::{Expiry, Lapse, reader_of};
 use super::{
     Api, links,
     reads::begin_read,
@@ -170,6 +172,54 @@ impl Api {
                 Some((source.to_owned(), lapse))
             })
         })
+    }
+
+    /// Returns when the standing reads of stack `id` stop getting new secrets, for each namespace
+    /// among `sources` from which the stack has a secret.
+    pub(super) fn read_expiries(&self, id: StackId, sources: &[SourceStack]) -> Vec<Expiry> {
+        self.replica.read(|state| {
+            let Some(stack) = state.stack(id) else {
+                return Vec::new();
+            };
+            let record = ReaderRecord::find(state, &stack.row.namespace, &stack.row.name);
+            let roles = needed_roles(&stack.row.namespace, sources).into_iter();
+            let secret = roles.filter(|(_, role)| *role == Role::Operator);
+            (secret.filter_map(|(source, _)| Expiry::of(record.read(id, source)?))).collect()
+        })
+    }
+
+    /// Puts the values that the stack of `header` already has in place of the withheld `outputs` of
+    /// the stack `source`, if the header asks for that. Its operators can read those values anyway.
+    pub(super) fn keep_secrets(
+        &self,
+        header: &v1::SubmitHeader,
+        source: &v1::SourceName,
+        outputs: &mut SourceOutputs,
+    ) -> Result<(), Status> {
+        if !header.keeps_secrets_of.contains(&source.namespace)
+            || !includes_role(&header.grants, Role::Operator, &header.namespace)
+        {
+            return Ok(());
+        }
+        let reader =
+            (self.replica).read(|state| state.stack_named(&header.namespace, &header.name));
+        let Some(reader) = reader else {
+            return Ok(());
+        };
+        // After a targeted apply, a later record holds the newer values.
+        for record in self.recorded_sources(reader)?.iter().rev() {
+            if record.namespace != source.namespace || record.name != source.name {
+                continue;
+            }
+            for (name, kept) in record.outputs() {
+                if matches!(kept, SourceOutput::Known(it) if it.is_sensitive)
+                    && let Some(output @ SourceOutput::Withheld) = outputs.get_mut(name)
+                {
+                    output.clone_from(kept);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Returns the standing read of stack `id` that gives `role` in the namespace `source`.

@@ -26,6 +26,46 @@ pub(in crate::service) enum Lapse {
     LacksRole(String, Role),
 }
 
+/// The time from which a standing read gets no new sensitive value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::service) struct Expiry {
+    /// The namespace of the sources.
+    pub(in crate::service) source: String,
+    /// The name of the credential that granted the read, if the cluster has recorded one.
+    credential: Option<String>,
+    pub(in crate::service) at_ms: u64,
+}
+
+impl Expiry {
+    /// Returns `None` if the credential behind `read` never expires.
+    pub(super) fn of(read: Read) -> Option<Self> {
+        let (credential, at_ms) = match read.credential {
+            Some(credential) if credential.expires_ms == 0 => return None,
+            Some(credential) => (Some(credential.name), credential.expires_ms),
+            // Nothing shows that whoever granted the read still has access.
+            None => (None, 0),
+        };
+        Some(Self {
+            source: read.namespace,
+            credential,
+            at_ms,
+        })
+    }
+
+    /// Explains why the cluster does not plan `stack` with the source's new secrets.
+    pub(in crate::service) fn explain(&self, stack: &str) -> String {
+        let reason = match &self.credential {
+            Some(name) => format!("{name}, which granted that access, has expired"),
+            None => "no recorded credential has granted that access".to_owned(),
+        };
+        format!(
+            "the cluster may not read new sensitive outputs of namespace {} for stack {stack}, \
+             because {reason}: ask an operator of both namespaces to apply {stack} again",
+            self.source
+        )
+    }
+}
+
 impl Lapse {
     /// Explains why the cluster does not plan `stack` with the outputs of the namespace `source`.
     pub(in crate::service) fn explain(&self, stack: &str, source: &str) -> String {
@@ -167,6 +207,25 @@ mod tests {
     fn stack_from_before_the_records_keeps_its_reads() {
         let read = record(None).read(StackId(7), "shop").unwrap();
         assert_eq!((read.credential, read.index), (None, 0));
+    }
+
+    #[test]
+    fn read_expires_with_its_credential_and_at_once_without_one() {
+        let expiry = |expires_ms: Option<u64>| {
+            let credential = expires_ms.map(|expires_ms| v1::StoredCredential {
+                expires_ms,
+                ..Default::default()
+            });
+            let read = Read {
+                credential,
+                ..Read::default()
+            };
+            Expiry::of(read).map(|it| it.at_ms)
+        };
+        assert_eq!(
+            [Some(7), Some(0), None].map(expiry),
+            [Some(7), None, Some(0)]
+        );
     }
 
     #[test]

@@ -146,6 +146,8 @@ fn expand(replica: &Replica, received: &mut ReceivedSubmission) -> Result<bool, 
         return Err(SubmitError::Argument(message));
     }
     header.stored_source = false;
+    // The result looks like a new source, but has the author of the stored one.
+    header.has_limited_author |= current.options.has_limited_author;
     header.set_verb(v1::Verb::Update);
     if header.configuration.is_none() {
         header.keep_absent = true;

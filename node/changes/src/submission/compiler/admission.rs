@@ -4,7 +4,7 @@ mod compliant;
 
 use std::sync::{Arc, OnceLock};
 
-use anneal_policy::{Policy, Violation};
+use anneal_policy::{Policy, PolicyScope, Violation};
 use anneal_proto::v1;
 use anneal_provider_core::Registry;
 use anneal_resource::compliance::Compliance;
@@ -32,12 +32,11 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Creates a checker for the policy of `namespace`. Returns `None` if the namespace has no
-    /// policy.
-    pub fn of(replica: &Replica, compiler: &Compiler, namespace: &str) -> Option<Self> {
-        let (rules, policy_version) = replica.read(|state| Policy::stored(state, namespace))?;
+    /// Creates a checker for the policy of `scope`. Returns `None` if no rules apply.
+    pub fn of(replica: &Replica, compiler: &Compiler, scope: PolicyScope<'_>) -> Option<Self> {
+        let (policy, policy_version) = replica.read(|state| Policy::in_force(state, scope))?;
         Some(Self {
-            policy: Policy::new(namespace, rules),
+            policy,
             policy_version,
             compliant: Arc::clone(&compiler.compliant),
             replica: replica.clone(),
@@ -128,9 +127,9 @@ impl Compiler {
         self.compliant.advance(base, stack, revision);
     }
 
-    /// Returns a compiler for one job, which enforces the current policy of `namespace`.
-    pub fn under_policy(mut self, replica: &Replica, namespace: &str) -> Self {
-        self.admission = Admission::of(replica, &self, namespace).map(Arc::new);
+    /// Returns a compiler for one job, which enforces the current policy of `scope`.
+    pub fn under_policy(mut self, replica: &Replica, scope: PolicyScope<'_>) -> Self {
+        self.admission = Admission::of(replica, &self, scope).map(Arc::new);
         if let Some(admission) = &self.admission {
             // Disable the custom constraints of forbidden providers. Otherwise, a template could
             // call such a provider through a constraint, without declaring any of its resources.

@@ -96,7 +96,8 @@ pub(super) fn adopt_leftovers(
         definition.is_some_and(|it| !it.traits.derived_id && it.policy.moved_from.is_none())
     });
     let mut candidates: Vec<Text> = changed.map(|set| set.name.clone()).collect();
-    if let Some(current) = current.filter(|current| !stored.is_converged(current.id)) {
+    // Even a converged stack can lack an object, if the recreation of that object is held.
+    if let Some(current) = current {
         let set = difference.set.iter().map(|set| &set.name);
         let changed: HashSet<&Text> = set.chain(&difference.remove).collect();
         each_desired(stored, current.id, |name, desired| {

@@ -173,7 +173,7 @@ impl Compiler {
             Some(current_stack) => current_stack.options.clone(),
             None => stored.initial_options(header.heat_groups),
         };
-        let mut options = difference::merge_options(header.options, options);
+        let mut options = difference::merge_template_options(header.options, options, stored);
         options.tags = difference::merge_tags(header.tags.as_ref(), options.tags)?;
         // If the submission recreates a stack that is being deleted, the new stack does not inherit
         // the `suspended` option.

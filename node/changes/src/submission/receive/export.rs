@@ -5,6 +5,7 @@ mod state;
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use anneal_mask::MASK;
 use anneal_proto::v1;
 use anneal_template::as_json;
 use serde::Deserialize;
@@ -37,13 +38,16 @@ pub(crate) struct Export {
     /// The stateful objects of an unfinished change that `resources` lacks.
     #[serde(default)]
     omitted_objects: Vec<Value>,
+    /// Whether the export was made for a viewer, and has a mask in the place of a value.
+    #[serde(default)]
+    is_masked: bool,
 }
 
 impl Export {
     /// Parses an exported stack.
     ///
     /// # Errors
-    /// Returns an error if `text` is not JSON in the export format, or omits objects.
+    /// Returns an error if `text` is not JSON in the export format, or omits objects or secrets.
     pub(crate) fn parse(text: &SubmittedFile) -> Result<Self, SubmitError> {
         let read: Result<Self, _> = serde_json::from_slice(&text.data);
         let export = read.map_err(|error| {
@@ -63,7 +67,30 @@ impl Export {
                 text.name, first["name"]
             )));
         }
+        export.check_secrets(&text.name)?;
         Ok(export)
+    }
+
+    /// Fails if adopting the export, which is called `name`, would replace or lose a secret.
+    fn check_secrets(&self, name: &str) -> Result<(), SubmitError> {
+        let again =
+            "export the stack again as an operator, with `anneal stack export --show-secrets`";
+        let mut resources = self.resources.iter().flatten();
+        if let Some(path) = resources.find_map(|(path, it)| lacking_secrets(path, it)) {
+            return Err(SubmitError::Argument(format!(
+                "{name} lacks the generated secrets of resource {path}, which adopting it would \
+                 replace or lose: {again}. If the stack is already abandoned, enter the secrets as \
+                 the resource's `resource_data` and remove its `omits_secrets`, or remove its entry \
+                 under `resources` to create it again"
+            )));
+        }
+        if self.is_masked {
+            return Err(SubmitError::Argument(format!(
+                "{name} has masked values, which adopting it would deploy: {again}. If the stack \
+                 is already abandoned, replace each `{MASK}`, and remove `is_masked`"
+            )));
+        }
+        Ok(())
     }
 
     /// Returns the template as a document called `name`.
@@ -117,9 +144,13 @@ impl Export {
 
     /// Fills in the drift options that the submission omits.
     pub(crate) fn complete_options(&self, options: &mut v1::StackOptions) {
-        let reports = self.drift.as_ref().is_some_and(|policy| policy != "heal");
-        if reports && options.drift() == v1::DriftPolicy::Unspecified {
-            options.set_drift(v1::DriftPolicy::Report);
+        if options.drift() == v1::DriftPolicy::Unspecified {
+            options.set_drift(match self.drift.as_deref() {
+                None => v1::DriftPolicy::Unspecified,
+                Some("heal") => v1::DriftPolicy::Heal,
+                Some("repair") => v1::DriftPolicy::Repair,
+                Some(_) => v1::DriftPolicy::Report,
+            });
         }
         options.observe_interval_ms = options.observe_interval_ms.or(self.observe_interval_ms);
     }
@@ -134,6 +165,22 @@ impl Export {
         let resources = nest_by_path(self.resources.iter().flatten());
         ExportedState::collect(&template.unwrap_or_default(), &resources)
     }
+}
+
+/// Returns the path of `resource`, or of a resource nested in it, whose secrets the export omits.
+fn lacking_secrets(path: &str, resource: &Value) -> Option<String> {
+    // The exports of earlier releases have no `omits_secrets`.
+    let lacks_string = resource["type"] == "OS::Heat::RandomString"
+        && resource["status"] == "COMPLETE"
+        && resource["resource_id"]
+            .as_str()
+            .is_some_and(|id| !id.is_empty())
+        && resource["resource_data"]["value"].is_null();
+    if lacks_string || resource["omits_secrets"] == true {
+        return Some(path.to_owned());
+    }
+    let mut members = resource["resources"].as_object()?.iter();
+    members.find_map(|(name, member)| lacking_secrets(&format!("{path}/{name}"), member))
 }
 
 /// Converts Anneal's flat, path-keyed resources to Heat's nested structure.
@@ -185,6 +232,37 @@ mod tests {
         let imports = Export::parse(&text).unwrap().state().imports;
         let names: Vec<&str> = imports.iter().map(|import| &*import.resource).collect();
         assert_eq!(names, ["g/3"]);
+    }
+
+    #[test]
+    fn export_without_its_secrets_is_refused() {
+        let refusal = |fields: &str| {
+            let text = SubmittedFile {
+                name: "web.json".to_owned(),
+                data: format!(r#"{{"template": {{}}, {fields}}}"#).into(),
+            };
+            Export::parse(&text).err().map(|error| error.to_string())
+        };
+        let string = |rest: &str| {
+            let key =
+                format!(r#"{{"type": "OS::Heat::RandomString", "status": "COMPLETE", {rest}}}"#);
+            format!(r#""resources": {{"db": {{"resources": {{"key": {key}}}}}}}"#)
+        };
+        for (fields, phrase) in [
+            (&*string(r#""resource_id": "k""#), "resource db/key"),
+            (
+                r#""resources": {"db": {"omits_secrets": true}}"#,
+                "resource db,",
+            ),
+            (r#""is_masked": true"#, "has masked values"),
+        ] {
+            assert!(refusal(fields).unwrap().contains(phrase), "{fields}");
+        }
+        // The string is in the export, or was never generated.
+        let complete = r#""resource_id": "k", "resource_data": {"value": "x"}"#;
+        for rest in [complete, r#""resource_id": null"#] {
+            assert_eq!(refusal(&string(rest)), None);
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anneal_definition::EvaluateError;
+use anneal_provider_core::IgnoredPaths;
 use anneal_resource::ceilings::within_ceilings;
 use anneal_resource::config::hidden_parameter_texts;
 use anneal_resource::parameters::read_parameters;
@@ -88,6 +89,11 @@ impl ProviderRequest {
             self.properties = properties;
         }
         Ok(None)
+    }
+
+    /// Returns the paths at which the evaluated properties hold secrets.
+    pub(crate) fn secret_paths(&self) -> IgnoredPaths {
+        IgnoredPaths::from_pointers(self.used.iter().flat_map(|used| &used.secrets.at))
     }
 
     /// Returns whether the provider wants a replacement that this update requires to be created first.

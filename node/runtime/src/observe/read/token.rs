@@ -16,7 +16,7 @@ impl DriftReader {
         successor: InstanceId,
         key: String,
     ) -> Result<Vec<String>, String> {
-        let _directory = self.prepare_directory(successor).await?;
+        self.prepare_directory(successor).await?;
         let settled = self.settled(successor).map_err(reason)?;
         let found = self.find_token(&settled, key).await;
         found.map_err(|error| format!("this member cannot read its storage: {error}"))?

@@ -8,7 +8,6 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
@@ -23,8 +22,7 @@ use super::listing::{Collector, Listing, Stored};
 use super::owner;
 use super::space::Room;
 use super::storage::{
-    APPLY, LISTING, MANIFEST, MARKER, Manifest, PLAN, PLAN_USER, STAGED, StackKey, Storage,
-    read_json, write_json,
+    APPLY, LISTING, MANIFEST, MARKER, Manifest, STAGED, StackKey, Storage, read_json, write_json,
 };
 use super::tree::{self, Entry, Stamps, Tree};
 
@@ -66,12 +64,12 @@ pub(super) struct Cache<'a> {
 impl Cache<'_> {
     /// Brings `apply/` up to date with `store`. Does nothing if the stack has no home.
     pub(super) fn update(&self, store: &DirectoryStore) -> io::Result<()> {
-        // The store may no longer have the trimmed files of an outdated directory.
+        // The store may no longer have the files that an outdated directory lacks.
         self.catch_up(store)?;
         self.refill(store)
     }
 
-    /// Like [`Self::update`], but a trimmed directory stays trimmed.
+    /// Like [`Self::update`], but does not [refill](super::refill) the directory.
     pub(super) fn catch_up(&self, store: &DirectoryStore) -> io::Result<()> {
         if self.is_current(store)? {
             return Ok(());
@@ -121,10 +119,7 @@ impl Cache<'_> {
         if self.is_current(store)? {
             return Ok(());
         }
-        if let Some(_lock) = self.storage.try_lock_plan()? {
-            tree::remove(&self.storage.path(PLAN))?;
-            tree::remove(&self.storage.path(PLAN_USER))?;
-        }
+        self.storage.remove_plan_copies()?;
         self.catch_up(store)
     }
 
@@ -180,7 +175,6 @@ impl Cache<'_> {
             marker.lacks_temporary = temporary.keys().any(|path| !files.contains_key(path));
             marker.fingerprint.clear();
             self.remember(listing)?;
-            self.storage.mark_used()?;
         }
         match position.filter(|_| has_snapshot) {
             Some(position) => drop(marker.snapshots.drain(..position)),
@@ -333,19 +327,15 @@ impl Cache<'_> {
                 owner::run_as(sandbox, || tree::remove_unless_filled(&apply.join(path)))?;
             }
         }
-        let mut trimmed = BTreeSet::new();
-        if storage.is_trimmed()? {
-            trimmed = target.manifest.trimmable();
-        }
         for (path, stored) in &target.entries {
-            if trimmed.contains(&**path) && !existing.contains_key(path) {
-                continue;
-            }
             let is_present = existing.contains_key(path) && known.entries.get(path) == Some(stored);
             if !is_present {
                 self.write(store, &apply, path, stored)?;
             }
         }
+        owner::run_as(sandbox, || {
+            target.manifest.set_directory_modes(&apply, &previous)
+        })?;
         storage.remove_stale_previews(&target.manifest)?;
         let manifest = Manifest {
             stack: self.stack.clone(),

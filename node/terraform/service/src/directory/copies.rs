@@ -1,6 +1,7 @@
 //! Prepares `plan/`, the copy of a stack's files in which plans run, or a temporary copy in its
 //! place. After a plan, stages the files that differ from `apply/`, the copy in which actions run.
 
+mod deleted;
 mod differences;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,12 +19,12 @@ use super::cache::Cache;
 use super::handover::{Source, retarget};
 use super::head::Pin;
 use super::layout::Layout;
-use super::listing::{Collector, Listing, PlannedFrom};
+use super::listing::{Collector, Listing, PlannedFrom, Stored};
 use super::owner;
-use super::plan_copy::{LastPlan, PlanCopy};
+use super::plan_copy::PlanCopy;
 use super::previews::PlanFiles;
 use super::space::Room;
-use super::storage::{APPLY, FileMetadata, Manifest, StackKey, Storage, file_hasher};
+use super::storage::{APPLY, DeletedFiles, FileMetadata, Manifest, StackKey, Storage, file_hasher};
 use super::tree::{self, Entry, Stamps, Tree, digest};
 
 /// The old path and the entry of each part of `apply/` that is kept, by its new path.
@@ -41,6 +42,8 @@ pub(super) struct Upload<'a> {
     pub(super) files: &'a Files,
     pub(super) metadata: &'a [v1::FileMetadata],
     pub(super) directories: BTreeSet<&'a Path>,
+    /// See [`Manifest::private_directories`].
+    pub(super) private_directories: BTreeMap<&'a Path, u32>,
     pub(super) is_destroy: bool,
     /// The sandbox of the plan, whose user owns the plan's copy.
     pub(super) sandbox: &'a Sandbox,
@@ -79,7 +82,7 @@ pub(super) struct Copies<'a> {
     /// The entries of `plan/` before the plan started.
     prepared: Tree,
     prepared_stamps: Stamps,
-    /// Whether `apply/` lacks trimmed files that no member has any longer.
+    /// Whether `apply/` lacks uploaded files that no member has any longer.
     pub(super) is_incomplete: bool,
     copy: PlanCopy,
 }
@@ -95,12 +98,7 @@ impl<'a> Copies<'a> {
         mut pin: Option<&Pin>,
     ) -> io::Result<Self> {
         let sandbox = upload.sandbox;
-        let plan = LastPlan {
-            root: upload.layout.root.clone(),
-            bytes: upload.files.values().map(|file| file.len() as u64).sum(),
-            is_plan_user: sandbox.is_plan_user(),
-        };
-        let copy = PlanCopy::acquire(&storage, &plan, upload.waits)?;
+        let copy = PlanCopy::acquire(&storage, sandbox, upload.waits)?;
         let mut is_incomplete = false;
         let _operation = activity::begin("preparing the working directory");
         let store = upload.store;
@@ -108,7 +106,7 @@ impl<'a> Copies<'a> {
             let cache = upload.cache(&storage);
             // If no member has the files, the plan reports their loss and starts afresh.
             pin = tree::if_exists(cache.catch_up(store))?.and(pin);
-            // The upload replaces trimmed files, so their loss need not cost the generated files.
+            // The upload replaces those files, so their loss need not cost the generated files.
             is_incomplete = tree::if_exists(cache.refill(store))?.is_none();
         } else if let Some(pin) = pin {
             storage.install(&pin.upload, upload.stack.id, &upload.apply_sandbox)?;
@@ -176,25 +174,8 @@ impl<'a> Copies<'a> {
         self.previous.is_some()
     }
 
-    /// Returns the generated files that are named after a source file which this upload drops.
-    pub(super) fn leftovers(&self) -> Vec<&PathBuf> {
-        let Some(previous) = self.previous.as_ref().filter(|_| !self.upload.is_destroy) else {
-            return Vec::new();
-        };
-        let uploaded = &self.manifest.files;
-        let dropped = previous.files.keys().filter(|path| {
-            !uploaded.contains_key(*path)
-                && path
-                    .extension()
-                    .is_none_or(|end| end != "tf" && end != "md")
-        });
-        let stems = BTreeSet::from_iter(dropped.map(|path| path.file_stem()));
-        let found = self.inherited.iter().filter(|(path, entry)| {
-            stems.contains(&path.file_stem())
-                && matches!(entry, Entry::File { .. })
-                && !uploaded.contains_key(*path)
-        });
-        found.map(|(path, _)| path).collect()
+    pub(super) fn is_clean(&self) -> bool {
+        self.upload.is_clean
     }
 
     /// Returns whether the upload changes or drops a file that an action may be reading. No action
@@ -423,7 +404,8 @@ impl<'a> Copies<'a> {
     }
 
     /// Copies the uploaded and generated files to `staged/` and to the file store, where generated
-    /// files may grow by `room`. `outputs` are those of the plan. If `apply/` already has the same
+    /// files may grow by `room`. `outputs` are those of the plan, and `deleted` becomes
+    /// [`Manifest::deleted`]. If `apply/` already has the same
     /// files, copies nothing and returns the existing id. New modification times count only if the
     /// plan `has_actions`, because a new id needs a revision.
     pub(super) fn stage(
@@ -431,6 +413,7 @@ impl<'a> Copies<'a> {
         has_actions: bool,
         has_destroy_provisioner: bool,
         outputs: BTreeSet<PathBuf>,
+        deleted: DeletedFiles,
         room: Room,
     ) -> io::Result<Staged> {
         let previous = self.previous.as_ref();
@@ -444,7 +427,9 @@ impl<'a> Copies<'a> {
         let is_as_prepared = |path: &Path| stamps.get(path) == self.prepared_stamps.get(path);
         let mut manifest = self.manifest.clone();
         manifest.outputs.extend(outputs);
-        manifest.has_private_umask = sandbox.has_user() && !manifest.outputs.is_empty();
+        if !is_clean {
+            manifest.deleted = deleted;
+        }
         if !has_actions {
             for path in manifest.take_temporary().keys() {
                 entries.remove(path);
@@ -492,7 +477,9 @@ impl<'a> Copies<'a> {
             });
             is_changed |= has_actions && previous.metadata != self.manifest.metadata;
             is_changed |= has_actions && !manifest.outputs.is_subset(&previous.outputs);
-            is_changed |= has_actions && manifest.has_private_umask != previous.has_private_umask;
+            is_changed |= has_actions && manifest.deleted != previous.deleted;
+            is_changed |=
+                has_actions && manifest.private_directories != previous.private_directories;
             if !is_changed && !self.has_files_to_store(&manifest, &whole, room)? {
                 let upload = previous.id.clone();
                 return Ok(Staged {
@@ -537,6 +524,20 @@ impl<'a> Copies<'a> {
             }
         };
         let mut listing = collector.collect(manifest, &whole, top)?;
+        // `apply/` gets its new modes only with the upload, but another host has only the listing.
+        let empty = Manifest::default();
+        let uploaded = self.manifest.paths();
+        for (path, stored) in &mut listing.entries {
+            if let Stored::Directory { mode } = stored
+                && uploaded.contains(&**path)
+                && let Some(new) = self
+                    .manifest
+                    .new_directory_mode(path, previous.unwrap_or(&empty))
+            {
+                *mode = new;
+                entries.insert(path.clone(), Entry::Directory);
+            }
+        }
         entries.retain(|path, _| previous.is_some() && listing.entries.contains_key(path));
         listing.plan = Some(PlannedFrom {
             snapshot: store.home.as_ref().and_then(|home| home.snapshot),
@@ -634,6 +635,8 @@ impl Upload<'_> {
             (prefix.join(&file.name), FileMetadata { mode, modified_ns })
         });
         let directories = self.directories.iter().map(|path| prefix.join(path));
+        let private = self.private_directories.iter();
+        let private = private.map(|(path, mode)| (prefix.join(path), *mode));
         let temporary = self.metadata.iter().filter(|file| file.is_temporary);
         let temporary = temporary.filter_map(|file| {
             let path = Some(prefix.join(&file.name)).filter(|it| !self.outputs.contains(it))?;
@@ -647,6 +650,7 @@ impl Upload<'_> {
             revision: self.revision,
             metadata: metadata.collect(),
             directories: directories.collect(),
+            private_directories: private.collect(),
             root: self.layout.root.clone(),
             files: files.collect(),
             stack: self.stack.clone(),

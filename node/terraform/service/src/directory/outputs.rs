@@ -21,17 +21,6 @@ const MAX_REPLY_BYTES: u64 = 256 << 20;
 /// The position of `apply` in `configurations/CLUSTER/NAMESPACE/STACK/apply`.
 const APPLY_LEVEL: usize = 4;
 
-/// The mode with which `archive_file` creates its file, before the umask.
-const ARCHIVE_MODE: u32 = 0o666;
-
-/// A file that an object has written.
-struct Output<'a> {
-    /// The resource whose deletion removes the file, or an empty string.
-    resource: &'a str,
-    /// The mode that the provider has asked for.
-    mode: Option<u32>,
-}
-
 /// Returns the outputs of the stack's objects, as paths from the top of the working directory.
 /// `root` is the path of the root module.
 pub(super) fn of_stack(stack: &StoredStack, root: &Path) -> BTreeSet<PathBuf> {
@@ -56,34 +45,26 @@ fn path_attribute(type_name: &str) -> Option<&'static str> {
     }
 }
 
-/// Returns each argument that names an output.
-fn arguments(stack: &StoredStack) -> impl Iterator<Item = (&str, Output<'_>)> {
+/// Returns each argument that names an output, with the resource whose deletion removes the file.
+/// That name is empty for an archive.
+fn arguments(stack: &StoredStack) -> impl Iterator<Item = (&str, &str)> {
     stack.instances.iter().filter_map(|instance| {
-        let text = |name: &str| instance.attributes.get(name)?.as_str();
         let attribute = path_attribute(&instance.type_name)?;
-        let output = if attribute == "filename" {
-            Output {
-                resource: &instance.name,
-                mode: text("file_permission").and_then(|it| u32::from_str_radix(it, 8).ok()),
-            }
+        let resource: &str = if attribute == "filename" {
+            &instance.name
         } else {
-            Output {
-                resource: "",
-                mode: Some(ARCHIVE_MODE),
-            }
+            ""
         };
-        Some((text(attribute)?, output))
+        Some((instance.attributes.get(attribute)?.as_str()?, resource))
     })
 }
 
-/// Returns the mode that a file would have with the usual umask 022, given the `actual` mode that
-/// it has with the umask 077. A mode that this umask does not explain was set later, and stays.
-fn without_private_umask(actual: u32, requested: u32) -> u32 {
-    if actual & 0o777 == requested & 0o700 {
-        requested & 0o755
-    } else {
-        actual
-    }
+/// Returns the permission bits that all directories above `path` have. `mode` looks one of them up.
+fn directory_mode(path: &Path, mode: impl Fn(&Path) -> Option<u32>) -> u32 {
+    // The top is private in every working directory.
+    let parents = path.ancestors().skip(1);
+    let parents = parents.filter(|parent| !parent.as_os_str().is_empty());
+    parents.filter_map(mode).fold(0o777, |all, mode| all & mode) | 0o700
 }
 
 /// Returns the path of `argument` from the top of the working directory, unless it lies outside.
@@ -134,11 +115,13 @@ impl<'a> Reply<'a> {
         name.display().to_string()
     }
 
-    /// Adds a file of this size, mode and resource, whose digest and content `read` returns.
+    /// Adds a file of this size, whose digest and content `read` returns. `described` has the modes
+    /// and the resource.
     fn add(
         &mut self,
         path: &Path,
-        (bytes, mode, resource): (u64, u32, &str),
+        bytes: u64,
+        described: GeneratedFile,
         read: impl FnOnce() -> io::Result<([u8; 32], Vec<u8>)>,
     ) -> io::Result<()> {
         let Some(room) = self.room.checked_sub(bytes) else {
@@ -149,10 +132,10 @@ impl<'a> Reply<'a> {
         self.room = room;
         self.reply.files.push(GeneratedFile {
             path: self.name(path),
-            mode: mode & 0o777,
+            mode: described.mode & 0o777,
             digest: Bytes::copy_from_slice(&digest),
             data: data.into(),
-            resource: resource.to_owned(),
+            ..described
         });
         Ok(())
     }
@@ -170,7 +153,7 @@ pub(crate) fn stored_outputs(
     let upload = home.upload.map(|id| Listing::load(&*store.files, id));
     let listing = cache::combine(store, home, upload.transpose()?)?;
     let mut reply = Reply::new(&listing.manifest.root);
-    for (argument, output) in BTreeMap::from_iter(arguments(stack)) {
+    for (argument, resource) in BTreeMap::from_iter(arguments(stack)) {
         let Some(path) = resolve(&listing.manifest.root, argument) else {
             reply.reply.outside.push(argument.to_owned());
             continue;
@@ -179,24 +162,25 @@ pub(crate) fn stored_outputs(
             id, bytes, mode, ..
         }) = listing.entries.get(&path)
         {
-            let mode = match output.mode {
-                Some(requested) if listing.manifest.has_private_umask => {
-                    without_private_umask(mode, requested)
-                }
-                _ => mode,
+            let described = GeneratedFile {
+                mode,
+                directory_mode: directory_mode(&path, |parent| {
+                    match listing.entries.get(parent)? {
+                        Stored::Directory { mode } => Some(*mode),
+                        _ => None,
+                    }
+                }),
+                resource: resource.to_owned(),
+                ..GeneratedFile::default()
             };
             let is_known = known.iter().any(|digest| **digest == id.0);
-            reply.add(
-                &path,
-                (if is_known { 0 } else { bytes }, mode, output.resource),
-                || {
-                    let mut data = Vec::new();
-                    if !is_known {
-                        store.files.copy_to(id, &mut data)?;
-                    }
-                    Ok((id.0, data))
-                },
-            )?;
+            reply.add(&path, if is_known { 0 } else { bytes }, described, || {
+                let mut data = Vec::new();
+                if !is_known {
+                    store.files.copy_to(id, &mut data)?;
+                }
+                Ok((id.0, data))
+            })?;
         } else if listing.local_files.contains(&*path.to_string_lossy()) {
             reply.reply.unavailable.push(reply.name(&path));
         }
@@ -214,11 +198,14 @@ pub(super) fn planned<'a>(
     for path in BTreeSet::from_iter(arguments.filter_map(|argument| resolve(root, argument))) {
         let found = tree::if_exists(files.metadata(&top.join(&path)))?;
         if let Some(file) = found.filter(std::fs::Metadata::is_file) {
-            let mut mode = file.permissions().mode();
-            if files.sandbox().has_user() {
-                mode = without_private_umask(mode, ARCHIVE_MODE);
-            }
-            reply.add(&path, (file.len(), mode, ""), || {
+            let described = GeneratedFile {
+                mode: file.permissions().mode(),
+                directory_mode: directory_mode(&path, |parent| {
+                    Some(files.metadata(&top.join(parent)).ok()?.permissions().mode())
+                }),
+                ..GeneratedFile::default()
+            };
+            reply.add(&path, file.len(), described, || {
                 let mut data = Vec::new();
                 let opened = files.open(&top.join(&path))?;
                 opened.take(file.len()).read_to_end(&mut data)?;
@@ -232,19 +219,6 @@ pub(super) fn planned<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn private_umask_is_undone_but_a_later_chmod_is_not() {
-        for (actual, requested, returned) in [
-            (0o600, 0o644, 0o644),
-            (0o700, 0o777, 0o755),
-            (0o600, 0o600, 0o600),
-            (0o600, 0o777, 0o600),
-            (0o640, 0o666, 0o640),
-        ] {
-            assert_eq!(without_private_umask(actual, requested), returned);
-        }
-    }
 
     #[test]
     fn only_paths_in_the_working_directory_are_outputs() {

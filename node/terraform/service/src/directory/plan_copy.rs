@@ -1,51 +1,64 @@
 //! Selects the directory in which a plan runs: `plan/` if that is free, and otherwise a temporary
 //! directory beside it. The plan user has `plan-user/` in place of `plan/`, under the same lock.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::SystemTime;
 
 use anneal_file_lock::FileLock;
-use anneal_provider_core::activity;
-use serde::{Deserialize, Serialize};
+use anneal_provider_core::{Sandbox, activity};
 
-use super::storage::{LOCK, PLAN, PLAN_USER, Storage};
+use super::storage::{PLAN, PLAN_USER, Storage, USAGE_LOCK, pause};
 use super::tree;
-use super::usage::DirectoryInUse;
-
-/// How soon after a plan its apply, or the apply's first action, is expected.
-pub(super) const NEXT_STEP_TIME: Duration = Duration::from_secs(10);
 
 /// The start of a temporary copy's name. The copy lies beside `plan/`, so that relative paths and
 /// the rules for file access are the same in both.
 const TEMPORARY_PREFIX: &str = "plan-";
-
-/// The upload that was last written to `plan/`, as recorded in that directory's lock file.
-#[derive(Default, Serialize, Deserialize)]
-pub(super) struct LastPlan {
-    /// The path of the root module.
-    pub(super) root: PathBuf,
-    /// The size of the upload.
-    pub(super) bytes: u64,
-    /// Whether the upload went to `plan-user/` instead.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) is_plan_user: bool,
-}
 
 /// A directory that belongs to a single plan until it is dropped.
 pub(super) struct PlanCopy {
     pub(super) path: PathBuf,
     /// The lock of `plan/`, or `None` for a temporary copy.
     lock: Option<FileLock>,
-    _usage: DirectoryInUse,
+    _usage: SharedLock,
+}
+
+/// The lock on `usage.lock` that all running plans of a stack share.
+struct SharedLock(File);
+
+impl SharedLock {
+    /// Creates the directory, and waits until no cleanup uses it. Take this lock before all others.
+    fn acquire(storage: &Storage) -> io::Result<Self> {
+        loop {
+            let file = storage.open_lock(USAGE_LOCK)?;
+            match file.try_lock_shared() {
+                Ok(()) => {
+                    let lock = Self(file);
+                    if storage.is_lock_file(&lock.0, USAGE_LOCK)? {
+                        return Ok(lock);
+                    }
+                }
+                Err(TryLockError::WouldBlock) => pause()?,
+                Err(TryLockError::Error(error)) => return Err(error),
+            }
+        }
+    }
+}
+
+impl Drop for SharedLock {
+    fn drop(&mut self) {
+        // A child process may have a copy of the descriptor, which would keep the lock.
+        let _ = self.0.unlock();
+    }
 }
 
 impl PlanCopy {
     /// If another plan uses `plan/`, selects a temporary directory, unless the plan `waits`. The
     /// wait ends if the plan is cancelled.
-    pub(super) fn acquire(storage: &Storage, plan: &LastPlan, waits: bool) -> io::Result<Self> {
-        let usage = storage.begin_use(NEXT_STEP_TIME)?;
+    pub(super) fn acquire(storage: &Storage, sandbox: &Sandbox, waits: bool) -> io::Result<Self> {
+        let usage = SharedLock::acquire(storage)?;
         let lock = if waits {
             let _waiting = activity::begin("waiting for another plan of this stack");
             Some(storage.lock_plan()?)
@@ -54,9 +67,14 @@ impl PlanCopy {
         };
         let name = match &lock {
             Some(lock) => {
-                lock.file().set_len(0)?;
-                lock.file().write_all(&serde_json::to_vec(plan)?)?;
-                if plan.is_plan_user { PLAN_USER } else { PLAN }.to_owned()
+                // The cleanup takes this time for that of the last plan.
+                lock.file().set_modified(SystemTime::now())?;
+                if sandbox.is_plan_user() {
+                    PLAN_USER
+                } else {
+                    PLAN
+                }
+                .to_owned()
             }
             None => format!("{TEMPORARY_PREFIX}{:016x}", rand::random::<u64>()),
         };
@@ -75,43 +93,62 @@ impl PlanCopy {
 impl Drop for PlanCopy {
     fn drop(&mut self) {
         if self.is_temporary() {
-            // The next trim removes whatever remains, and reports the error.
+            // The next cleanup removes whatever remains, and reports the error.
             let _ = tree::remove(&self.path);
         }
     }
 }
 
 impl Storage {
-    pub(super) fn last_plan(&self) -> io::Result<LastPlan> {
-        let content = tree::if_exists(fs::read(self.path(LOCK)))?.unwrap_or_default();
-        // The file is empty while a plan writes it, and after a plan of release 0.4.0.
-        Ok(serde_json::from_slice(&content).unwrap_or_default())
+    /// Keeps plans from starting. Returns `None` if one is running.
+    pub(super) fn try_exclude_plans(&self) -> io::Result<Option<FileLock>> {
+        self.try_lock(USAGE_LOCK)
     }
 
-    /// Removes the temporary copies that a crash has left, and `plan-user/`, whose plugins serve no
-    /// apply. No plan may be running.
+    /// Removes the temporary copies that a crash has left, unless a plan is running.
     pub(super) fn remove_temporary_copies(&self) -> io::Result<()> {
+        let mut copies = Vec::new();
         for entry in fs::read_dir(&self.0)? {
-            let entry = entry?;
-            if (entry.file_name().as_encoded_bytes()).starts_with(TEMPORARY_PREFIX.as_bytes()) {
-                tree::remove(&entry.path())?;
+            let name = entry?.file_name();
+            if name != PLAN_USER
+                && (name.as_encoded_bytes()).starts_with(TEMPORARY_PREFIX.as_bytes())
+            {
+                copies.push(self.0.join(name));
             }
+        }
+        if !copies.is_empty()
+            && let Some(_lock) = self.try_exclude_plans()?
+        {
+            copies.iter().try_for_each(|copy| tree::remove(copy))?;
         }
         Ok(())
     }
 
-    /// Empties `plan/`, which must be locked. The root module's directory stays, because a
-    /// preview's plugins wait there for the apply.
-    pub(super) fn empty_plan(&self) -> io::Result<()> {
-        let root = self.last_plan()?.root;
-        let top = tree::if_exists(File::open(self.path(PLAN)))?;
-        top.map_or(Ok(()), |top| tree::remove_all_but(top, &root))
+    /// Removes `plan/` and `plan-user/`, unless a plan is using them. The next plan rebuilds its copy.
+    pub(super) fn remove_plan_copies(&self) -> io::Result<()> {
+        let copies = [PLAN, PLAN_USER].map(|name| self.path(name));
+        if copies.iter().any(|copy| copy.exists())
+            && let Some(_lock) = self.try_lock_plan()?
+        {
+            copies.iter().try_for_each(|copy| tree::remove(copy))?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether `plan-user/` belongs to a Unix user who is no longer the plan user of
+    /// `sandbox`, and so may come to serve another namespace.
+    pub(super) fn has_disowned_copy(&self, sandbox: &Sandbox) -> io::Result<bool> {
+        let Some(copy) = tree::if_exists(fs::metadata(self.path(PLAN_USER)))? else {
+            return Ok(false);
+        };
+        let planner = sandbox.for_plans();
+        let user = planner.user().map_err(io::Error::other)?;
+        Ok(!(planner.is_plan_user() && user.is_some_and(|it| it.uid == copy.uid())))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::symlink;
     use std::thread;
 
     use anneal_definition::{Budget, Limits};
@@ -119,11 +156,7 @@ mod tests {
     use super::*;
 
     fn acquire(storage: &Storage, waits: bool) -> io::Result<PlanCopy> {
-        let plan = LastPlan {
-            root: "envs/app".into(),
-            ..LastPlan::default()
-        };
-        let copy = PlanCopy::acquire(storage, &plan, waits)?;
+        let copy = PlanCopy::acquire(storage, &Sandbox::default(), waits)?;
         fs::create_dir_all(copy.path.join("envs/app"))?;
         Ok(copy)
     }
@@ -137,10 +170,10 @@ mod tests {
         assert!(!first.is_temporary() && second.is_temporary());
         let path = second.path.clone();
         drop(first);
-        assert!(storage.try_exclude_users().unwrap().is_none());
+        assert!(storage.try_exclude_plans().unwrap().is_none());
         drop(second);
         assert!(!path.exists() && storage.path(PLAN).exists());
-        assert!(storage.try_exclude_users().unwrap().is_some());
+        assert!(storage.try_exclude_plans().unwrap().is_some());
     }
 
     #[test]
@@ -162,28 +195,24 @@ mod tests {
     }
 
     #[test]
-    fn idle_copy_keeps_only_the_root_module_and_follows_no_link() {
+    fn cleanup_removes_only_the_copies_that_no_plan_can_use() {
         let top = tempfile::tempdir().unwrap();
         let storage = Storage(top.path().to_owned());
-        let plan = acquire(&storage, false).unwrap().path.clone();
-        for path in [
-            "plan/envs/app/main.tf",
-            "plan/lib/x",
-            "plan-crashed/x",
-            "plan-user/envs/app/main.tf",
-            "other/app/x",
-        ] {
-            tree::write(top.path(), path.as_ref(), b"", 0o600, std::time::UNIX_EPOCH).unwrap();
+        let running = acquire(&storage, false).unwrap();
+        let names = [PLAN, PLAN_USER, "plan-crashed"];
+        for name in names {
+            fs::create_dir_all(storage.path(name)).unwrap();
         }
+        let remaining = || names.map(|name| storage.path(name).exists());
         storage.remove_temporary_copies().unwrap();
-        storage.empty_plan().unwrap();
-        let left = Vec::from_iter(tree::scan(&plan).unwrap().into_keys());
-        assert_eq!(left, ["envs", "envs/app"].map(PathBuf::from));
-        assert!(!storage.path("plan-crashed").exists() && !storage.path(PLAN_USER).exists());
+        storage.remove_plan_copies().unwrap();
+        assert_eq!(remaining(), [true; 3]);
 
-        tree::remove(&plan.join("envs")).unwrap();
-        symlink(storage.path("other"), plan.join("envs")).unwrap();
-        storage.empty_plan().unwrap();
-        assert!(storage.path("other/app/x").exists());
+        drop(running);
+        storage.remove_temporary_copies().unwrap();
+        assert_eq!(remaining(), [true, true, false]);
+        assert!(storage.has_disowned_copy(&Sandbox::default()).unwrap());
+        storage.remove_plan_copies().unwrap();
+        assert_eq!(remaining(), [false; 3]);
     }
 }

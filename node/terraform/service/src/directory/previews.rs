@@ -8,6 +8,7 @@
 
 use std::fs;
 use std::io::{self, Read as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -123,6 +124,8 @@ impl PlanFiles<'_> {
             recorded.content = Some(content.into());
             recorded.mode = mode;
             recorded.modified_ns = modified.as_nanos().try_into().unwrap_or(u64::MAX);
+        } else {
+            recorded.mode = fs::symlink_metadata(self.top.join(path))?.mode();
         }
         Ok(recorded)
     }
@@ -173,7 +176,13 @@ impl PlanFiles<'_> {
                 let modified = UNIX_EPOCH + Duration::from_nanos(file.modified_ns);
                 match &file.content {
                     Some(data) => tree::write(self.top, path, data, file.mode & 0o777, modified)?,
-                    None => tree::create_directory(self.top, path)?,
+                    None => {
+                        tree::create_directory(self.top, path)?;
+                        // The records of earlier releases have no mode for a directory.
+                        if file.mode != 0 {
+                            tree::narrow_directory(&self.top.join(path), file.mode)?;
+                        }
+                    }
                 }
             }
             Ok(true)

@@ -96,11 +96,12 @@ pub(super) fn make_room(
         let check = || {
             let used = stacks.iter().map(|stack| size_of(stack));
             let used = used.sum::<io::Result<u64>>().map_err(disk_error)?;
-            Ok::<_, SubmitError>(policy.check_storage(used + growth))
+            Ok::<_, SubmitError>(policy.check_working_directories(used + growth))
         };
         // The store also has the namespace's stacks whose home is another host.
-        let untrimmed = replaced.max(untrimmed_size(demand.storage).map_err(disk_error)?);
-        policy.check_storage(demand.stored + demand.bytes.saturating_sub(untrimmed / 2))?;
+        let applied = read_json::<Listing>(&demand.storage.path(LISTING)).map_err(disk_error)?;
+        let previous = applied.unwrap_or_default().bytes().max(replaced / 2);
+        policy.check_storage(demand.stored + demand.bytes.saturating_sub(previous))?;
         if other > 0 && check()?.is_err() {
             remove_other().map_err(disk_error)?;
         }
@@ -133,12 +134,6 @@ pub(super) fn make_room(
         }
     }
     Ok(())
-}
-
-/// Returns the size that the stack's `plan/` and `apply/` have before they are trimmed.
-fn untrimmed_size(storage: &Storage) -> io::Result<u64> {
-    let applied = read_json::<Listing>(&storage.path(LISTING))?.unwrap_or_default();
-    Ok(storage.last_plan()?.bytes + applied.bytes())
 }
 
 fn remove_from_idle(stacks: &[PathBuf], name: &str, except: &Storage) -> io::Result<()> {

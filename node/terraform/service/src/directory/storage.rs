@@ -1,9 +1,11 @@
 //! Stores the files of a stack on this host, and installs staged uploads into `apply/`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{
+    DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _,
+};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -32,7 +34,11 @@ pub(super) const LISTING: &str = "listing.json";
 pub(super) const LOCK: &str = "lock";
 pub(super) const CACHE_LOCK: &str = "stored.lock";
 pub(super) const USAGE_LOCK: &str = "usage.lock";
+/// See [`super::refill`].
 pub(super) const TRIMMED: &str = "trimmed";
+
+/// The mode of an uploaded directory that the client does not keep private.
+const PUBLIC_DIRECTORY: u32 = 0o755;
 
 /// Interval between attempts to take a lock. A thread that blocked could not be cancelled.
 const LOCK_INTERVAL: Duration = Duration::from_millis(10);
@@ -81,9 +87,21 @@ pub(super) struct Manifest {
     /// The [outputs](super::outputs) that the upload's plan knew of.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) outputs: BTreeSet<PathBuf>,
-    /// Whether programs write the outputs with the umask 077, as a namespace's user does.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) has_private_umask: bool,
+    /// The modes of the client's directories that are more private than 0755.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) private_directories: BTreeMap<PathBuf, u32>,
+    /// The files of earlier uploads that may have left [orphans](super::orphans) in `apply/`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) deleted: DeletedFiles,
+}
+
+/// The last stored content of each file that a checkout has deleted.
+pub(super) type DeletedFiles = BTreeMap<PathBuf, Content>;
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Content {
+    pub(super) id: FileId,
+    pub(super) bytes: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,6 +142,43 @@ impl Manifest {
             .chain(&self.directories)
             .chain([&self.root]);
         paths.flat_map(|path| path.ancestors()).collect()
+    }
+
+    /// Like [`Self::paths`], without the temporary files.
+    pub(super) fn lasting_paths(&self) -> BTreeSet<&Path> {
+        let mut paths = self.paths();
+        paths.retain(|path| !self.temporary.contains_key(*path));
+        paths
+    }
+
+    /// Returns the client's mode of the directory `path`, if it has changed since `previous`.
+    pub(super) fn new_directory_mode(&self, path: &Path, previous: &Self) -> Option<u32> {
+        let mode = self.private_directories.get(path);
+        (mode != previous.private_directories.get(path))
+            .then(|| (mode.unwrap_or(&PUBLIC_DIRECTORY) & PUBLIC_DIRECTORY) | 0o700)
+    }
+
+    /// Gives the uploaded directories below `top` the modes that they have on the client. `previous`
+    /// is the upload that `top` had before.
+    pub(super) fn set_directory_modes(&self, top: &Path, previous: &Self) -> io::Result<()> {
+        let (old, new) = (&previous.private_directories, &self.private_directories);
+        if old.is_empty() && new.is_empty() {
+            return Ok(());
+        }
+        let uploaded = self.paths();
+        // The scan follows no link, and omits `top`, whose mode keeps other users out.
+        for (path, entry) in tree::scan(top)? {
+            if entry != tree::Entry::Directory || !uploaded.contains(&*path) {
+                continue;
+            }
+            if let Some(mode) = self.new_directory_mode(&path, previous) {
+                fs::set_permissions(top.join(path), Permissions::from_mode(mode))?;
+            } else if let Some(&mode) = new.get(&path) {
+                // The directory may have just been created, or an action may have closed it further.
+                tree::narrow_directory(&top.join(path), mode)?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -257,7 +312,8 @@ impl Storage {
             owner::run_as(sandbox, || {
                 self.remove_obsolete(&previous, &manifest, &entries)?;
                 tree::create_directory(&apply, &manifest.root)?;
-                copy_all(&files, &apply, &entries, sandbox)
+                copy_all(&files, &apply, &entries, sandbox)?;
+                manifest.set_directory_modes(&apply, &previous)
             })?;
             self.remove_stale_previews(&manifest)?;
             manifest.stack.id = stack;
@@ -278,8 +334,33 @@ impl Storage {
         manifest.has_destroy_provisioner && owner::run_as(sandbox, has_written_file).unwrap_or(true)
     }
 
+    /// Removes the unchanged uploads of a destroyed stack, whose `apply/` stays for the files that
+    /// its provisioners have written.
+    pub(super) fn remove_uploads(&self, manifest: &Manifest, sandbox: &Sandbox) -> io::Result<()> {
+        let apply = self.path(APPLY);
+        let uploaded = manifest.lasting_paths();
+        owner::run_as(sandbox, || {
+            for (path, entry) in tree::scan(&apply)?.iter().rev() {
+                // Idle plugins run in the root module's directory.
+                let stays = !uploaded.contains(&**path)
+                    || manifest.root.starts_with(path)
+                    || matches!(entry, tree::Entry::Link(_))
+                    || self.is_written((path, entry), manifest, sandbox);
+                if stays {
+                    continue;
+                }
+                match tree::remove_unless_filled(&apply.join(path)) {
+                    // An action has made the file's directory read-only.
+                    Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+                    removed => removed?,
+                }
+            }
+            Ok(())
+        })
+    }
+
     /// Returns whether an entry of `apply/` is a file whose content may not be that of the upload.
-    pub(super) fn is_written(
+    fn is_written(
         &self,
         (path, entry): (&PathBuf, &tree::Entry),
         manifest: &Manifest,

@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 use std::fs::{self, DirEntry, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Write as _};
-use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use anneal_provider_core::Sandbox;
-use rustix::fs::{Mode, OFlags, openat};
 
 /// Name under which a file is written before being renamed into place. The temporary file is
 /// created inside the tree, at the top level. A namespace's Unix user cannot write anywhere outside
@@ -26,17 +24,6 @@ pub(super) enum Entry {
         modified: SystemTime,
         mode: u32,
     },
-}
-
-impl Entry {
-    /// Returns the space that the entry takes on most file systems, in bytes.
-    pub(super) fn occupied_bytes(&self) -> u64 {
-        const BLOCK_BYTES: u64 = 4096;
-        match self {
-            Self::File { bytes, .. } => bytes.next_multiple_of(BLOCK_BYTES),
-            Self::Directory | Self::Link(_) => BLOCK_BYTES,
-        }
-    }
 }
 
 /// The entries of a tree, by their paths from the top. Parents sort before their children.
@@ -163,30 +150,6 @@ fn make_writable(top: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Empties `directory`, except for the directories that lead to `kept`.
-pub(super) fn remove_all_but(mut directory: File, kept: &Path) -> io::Result<()> {
-    for next in kept.iter().map(Some).chain([None]) {
-        // A descriptor keeps naming the same directory if a program replaces it with a link.
-        let path = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()));
-        for entry in fs::read_dir(path)? {
-            let entry = entry?;
-            if Some(&*entry.file_name()) != next || !entry.file_type()?.is_dir() {
-                remove(&entry.path())?;
-            }
-        }
-        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let Some(next) = next else {
-            break;
-        };
-        let opened = openat(&directory, next, flags, Mode::empty());
-        match if_exists(opened.map_err(io::Error::from))? {
-            Some(inner) => directory = inner.into(),
-            None => break,
-        }
-    }
-    Ok(())
-}
-
 /// Removes an entry, unless it is a directory that still has entries.
 pub(super) fn remove_unless_filled(path: &Path) -> io::Result<()> {
     if path.is_dir() && !path.is_symlink() {
@@ -209,6 +172,16 @@ pub(super) fn create_directory(top: &Path, path: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Takes the permissions that `limit` lacks from the group and others of a directory.
+pub(super) fn narrow_directory(path: &Path, limit: u32) -> io::Result<()> {
+    let mode = fs::symlink_metadata(path)?.mode();
+    let narrowed = mode & (limit | !0o077);
+    if narrowed == mode {
+        return Ok(());
+    }
+    fs::set_permissions(path, Permissions::from_mode(narrowed))
 }
 
 /// Replaces an entry with the file that `create` writes. The replacement is atomic, because the old
@@ -297,7 +270,8 @@ pub(super) fn digest(path: &Path, sandbox: &Sandbox) -> io::Result<blake3::Hash>
     Ok(blake3::Hasher::new().update_reader(file)?.finalize())
 }
 
-/// Copies an entry with its permissions and its modification time.
+/// Copies an entry with its permissions and its modification time. `io::copy` lets the kernel clone
+/// a file, so the copy takes no space on a file system such as XFS or Btrfs.
 pub(super) fn copy(
     from: &Path,
     to: &Path,
@@ -306,7 +280,15 @@ pub(super) fn copy(
     sandbox: &Sandbox,
 ) -> io::Result<()> {
     match entry {
-        Entry::Directory => create_directory(to, path),
+        Entry::Directory => {
+            let is_new = !fs::symlink_metadata(to.join(path)).is_ok_and(|it| it.is_dir());
+            create_directory(to, path)?;
+            // The plan user cannot look into `apply/`, and its own copy is private as a whole.
+            match fs::symlink_metadata(from) {
+                Ok(original) if is_new => narrow_directory(&to.join(path), original.mode()),
+                _ => Ok(()),
+            }
+        }
         Entry::Link(target) => replace(to, path, |link| symlink(target, link)),
         Entry::File { modified, .. } => replace(to, path, |file| {
             let (mut from, mut file) = (open(from, sandbox)?, File::create_new(file)?);

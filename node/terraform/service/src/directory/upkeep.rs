@@ -1,30 +1,29 @@
 //! Keeps the stacks' working directories on this host up to date, and removes those that are no
 //! longer needed.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anneal_planner::{DirectoryStore, StoredStacks};
+use anneal_provider_core::Sandbox;
 use anneal_terraform::{CONFIGURATIONS_DIR, directory_name};
 
 use super::cache::{Cache, Marker, Snapshot};
 use super::head::Pin;
 use super::listing::{MAX_FILE_BYTES, MAX_GENERATED_BYTES};
+use super::previews::PREVIEW_TTL;
 use super::storage::{
-    APPLY, CACHE_LOCK, DESTROYED, LISTING, LOCK, MANIFEST, MARKER, Manifest, PLAN, PREVIEWS,
-    RETAINED, STAGED, StackKey, Storage, TRIMMED, USAGE_LOCK, read_json,
+    APPLY, CACHE_LOCK, DESTROYED, LISTING, LOCK, MANIFEST, MARKER, Manifest, PLAN, PLAN_USER,
+    PREVIEWS, RETAINED, STAGED, StackKey, Storage, TRIMMED, USAGE_LOCK, read_json,
 };
-use super::usage::DirectoryInUse;
 use super::{space, tree};
 
-/// How long the directory of a stack that was only planned, or the files of an uncommitted apply,
-/// are kept. A commit takes seconds.
+/// How long the files of a finished plan, or those of an uncommitted apply, are kept. A commit takes
+/// seconds.
 const UNUSED_FILES_TTL: Duration = Duration::from_secs(3600);
-
-/// How soon after one read of a drift check the next read is expected.
-const NEXT_READ_TIME: Duration = Duration::from_secs(3);
 
 /// Maximum number of files that a warning names.
 const NAMED_FILES: usize = 10;
@@ -91,40 +90,20 @@ impl WorkingDirectories {
     }
 
     /// Brings a stack's working directory up to date before an action runs. Installs or fetches the
-    /// files of the newest revision, and makes the namespace's Unix user their owner. The files
-    /// stay until the result is dropped, which is `None` if the stack has no stored directory.
+    /// files of the newest revision, and makes the namespace's Unix user their owner.
     ///
     /// # Errors
     ///
     /// Returns an error if the stack cannot be read, or the directory cannot be written.
-    pub fn update(
-        &self,
-        stacks: &dyn StoredStacks,
-        namespace: &str,
-        name: &str,
-    ) -> io::Result<Option<DirectoryInUse>> {
+    pub fn update(&self, stacks: &dyn StoredStacks, namespace: &str, name: &str) -> io::Result<()> {
         let storage = self.storage(namespace, name);
         let stack = stacks.stack(namespace, name);
-        let store = stack.as_ref().map(|it| stacks.directory(it.id.0));
-        let mut usage = None;
-        if let Some(store) = store.filter(|store| store.home.is_some()) {
-            // Between the actions of an apply, the log shows that the files are still needed.
-            let is_applying = stack
-                .as_ref()
-                .is_some_and(|it| store.settled_revision < it.revision.0);
-            let lingers = if is_applying {
-                Duration::ZERO
-            } else {
-                NEXT_READ_TIME
-            };
-            usage = Some(storage.begin_use(lingers)?);
-        }
         install_committed(&storage, stacks, namespace, name)?;
         storage.assign(&stacks.sandbox(namespace))?;
         if let Some(stack) = stack.filter(|it| it.deleting) {
             storage.mark_destroyed(&key(namespace, name, stack.id.0))?;
         }
-        Ok(usage)
+        Ok(())
     }
 
     /// Stores the changes of a stack's directory on a quorum, and calls `record` to put them into the
@@ -195,7 +174,8 @@ impl WorkingDirectories {
             if is_elsewhere(&store) {
                 cache.follow(&store)?;
             }
-            cache.remove_temporary(&store)
+            cache.remove_temporary(&store)?;
+            cache.refill_in_background(&store)
         };
         let all = self.all_stacks()?.into_iter();
         all.map(|path| follow(&Storage(path)))
@@ -220,6 +200,36 @@ impl WorkingDirectories {
             }
         }
         result
+    }
+
+    /// Removes the expired previews, and the copies of finished plans.
+    ///
+    /// # Errors
+    ///
+    /// If a directory cannot be cleaned up, continues with the others and then returns the first
+    /// error.
+    pub fn remove_unused_copies(&self, stacks: &dyn StoredStacks) -> io::Result<()> {
+        let namespaces = stacks.namespaces_with_policy().into_iter();
+        let sandboxes = namespaces.map(|name| (directory_name(&name), stacks.sandbox(&name)));
+        let sandboxes = BTreeMap::from_iter(sandboxes);
+        let no_policy = Sandbox::default();
+        let remove = |storage: &Storage| {
+            let namespace = storage.0.parent().and_then(Path::file_name);
+            let sandbox = namespace.and_then(|name| sandboxes.get(name.to_str()?));
+            storage.remove_previews_before(SystemTime::now() - PREVIEW_TTL)?;
+            storage.remove_temporary_copies()?;
+            // A plan's copy may hold a secret that an apply has since deleted.
+            if is_expired(&storage.path(LOCK))
+                || storage.has_disowned_copy(sandbox.unwrap_or(&no_policy))?
+            {
+                storage.remove_plan_copies()?;
+            }
+            Ok(())
+        };
+        // Another member on this host may remove a directory at any time.
+        let all = self.all_stacks()?.into_iter();
+        all.map(|path| tree::if_exists(remove(&Storage(path))).map(drop))
+            .fold(Ok(()), Result::and)
     }
 
     /// Lists the directories that may contain obsolete files. `exists` returns whether a namespace has
@@ -335,15 +345,15 @@ impl Candidate {
             Some(stack) => was_destroyed(stack.id)?,
             None => false,
         };
-        let Some(_usage_lock) = storage.try_exclude_users()? else {
+        let Some(_usage_lock) = storage.try_exclude_plans()? else {
             return Ok(true);
         };
         let Some(_plan_lock) = storage.try_lock_plan()? else {
             return Ok(true);
         };
         let _cache_lock = storage.lock_cache()?;
-        if let Some(stack) = destroyed {
-            self.prepare_deletion(stacks, stack, is_obsolete)?;
+        if destroyed.is_some() {
+            self.remove_previews()?;
         }
         let _files_lock = storage.lock_files()?;
         let marked = read_json::<StackKey>(&storage.path(DESTROYED))?;
@@ -385,11 +395,13 @@ impl Candidate {
             tree::remove(&storage.path(DESTROYED))?;
         }
         if destroyed.is_some() {
-            storage.empty_plan()?;
+            tree::remove(&storage.path(PLAN))?;
+            tree::remove(&storage.path(PLAN_USER))?;
         }
         if !storage.holds_files() && !storage.path(STAGED).exists() {
-            storage.remove_temporary_copies()?;
-            for name in [PLAN, PREVIEWS, DESTROYED, CACHE_LOCK, LOCK, USAGE_LOCK] {
+            for name in [
+                PLAN, PLAN_USER, PREVIEWS, DESTROYED, CACHE_LOCK, LOCK, USAGE_LOCK,
+            ] {
                 tree::remove(&storage.path(name))?;
             }
             // Fails harmlessly if the directory is not empty, for example because a new plan has
@@ -399,30 +411,13 @@ impl Candidate {
         Ok(false)
     }
 
-    /// Removes the previews of a deleted `stack`. If the directory stays, restores its trimmed
-    /// files, which the store will soon collect.
-    fn prepare_deletion(
-        &self,
-        stacks: &dyn StoredStacks,
-        stack: &StackKey,
-        is_obsolete: bool,
-    ) -> io::Result<()> {
+    /// Removes the previews of the deleted stack.
+    fn remove_previews(&self) -> io::Result<()> {
         let storage = &self.storage;
         // A later preview belongs to a new stack of the same name.
         let marked = tree::if_exists(fs::metadata(storage.path(DESTROYED)))?;
         let deleted_at = marked.map_or_else(|| Ok(SystemTime::now()), |it| it.modified())?;
-        storage.remove_previews_before(deleted_at)?;
-        let stored = read_json::<Marker>(&storage.path(MARKER))?;
-        if !is_obsolete && stored.is_some_and(|marker| marker.stack == *stack) {
-            let cache = Cache {
-                storage,
-                stack,
-                sandbox: &stacks.sandbox(&stack.namespace),
-            };
-            // A host that was away for long comes too late. The checkout still has these files.
-            tree::if_exists(cache.refill_locked(&stacks.directory(stack.id)))?;
-        }
-        Ok(())
+        storage.remove_previews_before(deleted_at)
     }
 }
 

@@ -29,7 +29,12 @@ pub(super) fn plan(
             "only an existing stack can move, and only to a backend with all its settings",
         )
     })?;
-    let mut publishing = Publishing::of(request, configuration, false)?;
+    let mut publishing = Publishing::of(
+        request,
+        configuration,
+        configuration.requires_encryption,
+        None,
+    )?;
     let overwritten = publishing.check_backend(request, &[])?;
     let mut parameters = stack.parameters.clone();
     parameters.insert(BACKEND.to_owned(), hidden(name.as_str().into()));

@@ -105,6 +105,7 @@ impl Steps {
                 is_outdated: false,
                 read: None,
                 import: None,
+                clears_taint: false,
             })
         });
         instances.collect()

@@ -328,6 +328,7 @@ mod tests {
         let entry = |(path, kind): (&str, Kind)| v1::InventoryEntry {
             kind: kind.into(),
             path: path.to_owned(),
+            mode: 0,
         };
         let inventory = v1::Inventory {
             parents: "envs".to_owned(),

@@ -106,6 +106,7 @@ impl Runs {
         let mut run = (header.configuration.as_ref())
             .map_or_else(Run::default, |it| describe_commit(&it.commit, &it.branch));
         let stack = (&*header.namespace, &*header.name);
+        let phase = crate::plan_phase::of(request);
         run.credentials = match request.credentials {
             Some(passed) => Some(Ok(self.temporary(
                 &header.request_id,
@@ -113,11 +114,15 @@ impl Runs {
                 stack,
                 passed,
             )?)),
-            None => match self.plan_tokens(sandbox, stack, request.rules, request.requested_by) {
-                // Such an edit fails only if it reads a backend, and must work during an outage.
-                Err(error) if only_edits_state(request) => Some(Err(transient(error.to_string()))),
-                issued => issued?.map(Ok),
-            },
+            None => {
+                match self.plan_tokens(sandbox, stack, request.rules, phase, request.requested_by) {
+                    // Such an edit fails only if it reads a backend, and must work during an outage.
+                    Err(error) if only_edits_state(request) => {
+                        Some(Err(transient(error.to_string())))
+                    }
+                    issued => issued?.map(Ok),
+                }
+            }
         };
         Ok(sandbox.with_run(run))
     }

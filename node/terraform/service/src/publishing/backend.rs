@@ -26,6 +26,7 @@ const REREAD_DELAY: Duration = Duration::from_millis(250);
 const LOCK_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest wait for the lock. The wait occupies a thread, even if the client has gone.
 const MAX_LOCK_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+const READING: &str = "reading the state in the backend";
 
 /// The result of reading the backend.
 struct Found {
@@ -61,6 +62,23 @@ impl<'a> Check<'a> {
             record.request_retry(matches!(self.request.purpose, Purpose::Apply { .. }));
         }
         Ok(())
+    }
+
+    /// Checks that the backend is empty, or holds the state that the new stack imports. Fails with
+    /// the reason otherwise, also if the backend cannot be read.
+    pub(super) fn vacant(&self) -> Result<(), String> {
+        let name = &self.destination.name;
+        let _operation = activity::begin(READING);
+        let found = self.connect_and_read();
+        let found = found.map_err(|reason| format!("cannot read {name}: {reason}"))?;
+        let Some(state) = found.state.filter(|state| !state.is_empty()) else {
+            return Ok(());
+        };
+        let imported = imported_state(self.request);
+        if imported.is_some() && imported == fingerprint(&state) {
+            return Ok(());
+        }
+        Err(format!("{name} holds another state"))
     }
 
     /// Checks the backend of a stack that starts or resumes publishing. Returns the state that will
@@ -103,19 +121,8 @@ impl<'a> Check<'a> {
 
     /// Reads the backend, and fails if someone else holds the lock.
     fn read(&self, expects_own_state: bool) -> Result<Found, Diagnostic> {
-        let allowed = self.request.policy.check_type(HTTP_TYPE);
-        allowed.map_err(|violation| {
-            self.unreadable(&format!("a backend is read over HTTP, and {violation}"))
-        })?;
-        let backend = serde_json::from_str::<Backend>(&self.destination.backend);
-        let backend = backend.map_err(|_| self.unreadable("the stored settings are invalid"))?;
-        let _operation = activity::begin("reading the state in the backend");
-        let environment = Environment::of(self.request.sandbox);
-        let read = || {
-            let connection = unless_cancelled(backend.connect(&environment));
-            block_on(async { self.read_once(&connection.await?).await })
-                .map_err(|error| self.unreadable(&error.to_string()))
-        };
+        let _operation = activity::begin(READING);
+        let read = || (self.connect_and_read()).map_err(|reason| self.unreadable(&reason));
         let mut found = read()?;
         for _ in 0..REREADS {
             if found.holder.is_none() && (found.may_overwrite || !expects_own_state) {
@@ -140,6 +147,17 @@ impl<'a> Check<'a> {
                 "Wait for that run to end, for example with -lock-timeout. If the run has crashed, \
              release its lock with `force-unlock`.\n{OPT_OUT}"
             )))
+    }
+
+    fn connect_and_read(&self) -> Result<Found, String> {
+        let allowed = self.request.policy.check_type(HTTP_TYPE);
+        allowed.map_err(|violation| format!("a backend is read over HTTP, and {violation}"))?;
+        let backend = serde_json::from_str::<Backend>(&self.destination.backend);
+        let backend = backend.map_err(|_| "the stored settings are invalid".to_owned())?;
+        let environment = Environment::of(self.request.sandbox);
+        let connection = unless_cancelled(backend.connect(&environment));
+        block_on(async { self.read_once(&connection.await?).await })
+            .map_err(|error| error.to_string())
     }
 
     async fn read_once(&self, connection: &Connection) -> Result<Found, Error> {
@@ -192,7 +210,7 @@ impl<'a> Check<'a> {
     }
 
     fn keep_terraform(&self, state: &State) -> String {
-        let import = "`anneal apply --import-state --publish-state`";
+        let import = "`anneal apply --import-state`";
         if self.request.stack.is_none() {
             return format!("To keep Terraform's state, run {import}.");
         }

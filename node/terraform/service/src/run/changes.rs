@@ -98,7 +98,7 @@ impl Run<'_> {
     }
 
     /// Derives the new declaration and the actions from a plan.
-    fn compile(
+    pub(super) fn compile(
         &self,
         session: &Session<'_>,
         plan: &mut PlannedChanges,

@@ -1,15 +1,17 @@
 //! The effects of a plan on the stack's working directory.
 
 use anneal_planner::{HOME_PLACEMENT, InstanceAction, PlannedHome, SubmitError};
+use anneal_proto::conflict::{Conflict, ConflictCode};
 use anneal_proto::v1::plan_document::Kind;
 use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
 use anneal_tf_modules::{Config, ProvisionerWhen};
-use anneal_tf_plan::PlannedChanges;
-use anneal_tf_syntax::printable;
+use anneal_tf_plan::{Action, PlannedChanges};
+use anneal_tf_syntax::{Diagnostic, printable};
 use prost::Message as _;
 
 use super::Run;
 use super::changes::Changes;
+use crate::directory::{Evidence, Orphan};
 use crate::problems::Failure;
 use crate::record::Record;
 use crate::{archives, pin, plan_user};
@@ -66,6 +68,45 @@ impl Run<'_> {
                 self.directory.save_preview(config, plan, &seed)?;
         }
         Ok(())
+    }
+
+    /// Raises a conflict if the plan's programs could ship a generated file whose source was deleted.
+    /// Returns a warning instead if only the file's name suggests that.
+    pub(super) fn check_orphans(
+        &self,
+        config: &Config,
+        plan: &PlannedChanges,
+    ) -> Result<Option<Diagnostic>, SubmitError> {
+        // No other run can start without the generated files, and a destroy may need them.
+        let builds = !(self.configuration.destroy || plan.is_refresh_only)
+            && self.configuration.state_edits.is_empty()
+            && runs_programs(config, plan);
+        let Some(Orphan {
+            path,
+            source,
+            evidence,
+        }) = self.directory.find_orphan(builds)?
+        else {
+            return Ok(None);
+        };
+        let relation = match evidence {
+            Evidence::Name => "is named after",
+            Evidence::Archive => "contains",
+            Evidence::Copy => "is a copy of",
+        };
+        let fact = format!(
+            "the cluster keeps the generated file {}, which {relation} the deleted {}",
+            printable(&path.to_string_lossy()),
+            printable(&source.to_string_lossy())
+        );
+        if evidence == Evidence::Name {
+            let detail = "To start without the files of earlier applies, pass --clean-workdir.";
+            return Ok(Some(Diagnostic::warning(fact).with_detail(detail)));
+        }
+        let way_out = "to start without the files of earlier applies, pass --clean-workdir";
+        let conflict = Conflict::new(ConflictCode::OrphanedFile, fact, way_out);
+        self.conflicts.borrow_mut().push(conflict);
+        Ok(None)
     }
 
     /// Fails before any action if a namespace with a plan user cannot rely on an archive outside the
@@ -215,6 +256,31 @@ impl Run<'_> {
              plan."
         ))
     }
+}
+
+/// Returns whether the plan has run a program, or its apply runs one for a new or changed object.
+fn runs_programs(config: &Config, plan: &PlannedChanges) -> bool {
+    let is_program = |address: &InstanceAddress| {
+        anneal_terraform::runs_programs(address.resource.implied_provider())
+    };
+    let mut sources = plan.configs.keys();
+    if sources.any(|address| address.resource.mode == ResourceMode::Data && is_program(address)) {
+        return true;
+    }
+    plan.resources.iter().any(|change| {
+        let Some(block) = config.resource(&change.address.config_resource()) else {
+            return false;
+        };
+        let mut provisioners = block.provisioners.iter();
+        match change.action {
+            Action::Update => is_program(&change.address),
+            action if action == Action::Create || action.is_replace() => {
+                is_program(&change.address)
+                    || provisioners.any(|it| it.when != ProvisionerWhen::Destroy)
+            }
+            _ => false,
+        }
+    })
 }
 
 fn has_destroy_provisioner(config: &Config) -> bool {

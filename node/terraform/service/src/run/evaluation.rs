@@ -51,6 +51,7 @@ impl Run<'_> {
             home: (self.request.sandbox.run_credentials())
                 .and_then(|run| run.home.to_str().zip(run.shown_home.to_str())),
             reviewed: &Results::new(),
+            substitutes: None,
             results: RefCell::default(),
             needs_second_read: Cell::default(),
         };

@@ -27,7 +27,7 @@ use super::changes::Changes;
 use super::{Run, Session};
 use crate::changed_files::ChangedFiles;
 use crate::data_sources::Results;
-use crate::missing_objects::{self, SAMPLED_OBJECTS, Suspects};
+use crate::missing_objects::{SAMPLED_OBJECTS, Suspects};
 use crate::record::{Record, add};
 use crate::shared_objects;
 use crate::stored::managed_address;
@@ -165,10 +165,7 @@ impl<'a> Run<'a> {
         if !needed.is_empty() {
             return Err(retry(&needed, (plan, record), reads, self.represented()));
         }
-        let mut providers =
-            BTreeSet::from_iter(missing_objects::in_other_accounts(plan).into_keys());
-        providers.extend(suspects.confirm(session.context.providers));
-        Ok(Vec::from_iter(providers))
+        Ok(suspects.confirm(session.context.providers))
     }
 
     /// Returns the skipped parts with an object that its provider must read or plan, even if the

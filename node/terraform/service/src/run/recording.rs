@@ -256,6 +256,7 @@ fn link_actions(entries: &[Entry<'_>], changes: &mut Changes) {
             is_outdated: false,
             read: None,
             import: None,
+            clears_taint: false,
         });
     }
 }

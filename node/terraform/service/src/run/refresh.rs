@@ -72,6 +72,7 @@ fn add_drift(
         is_outdated: false,
         read: None,
         import: None,
+        clears_taint: false,
     };
     if drift.action == Action::Delete {
         changes.retained.remove(&stored.name);

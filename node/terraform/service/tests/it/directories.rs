@@ -5,6 +5,7 @@ use std::time::SystemTime;
 
 use anneal_planner::{HOME_PLACEMENT, SubmitError};
 use anneal_policy::Policy;
+use anneal_proto::conflict::Conflict;
 use anneal_proto::v1;
 use anneal_tf_service::WorkingDirectories;
 
@@ -192,4 +193,35 @@ fn cleanup_spares_the_files_of_a_destroy_provisioner() {
         project.preview().unwrap();
         assert_eq!(needs_cleanup(&project), !writes_backup);
     }
+}
+
+/// Returns the conflicts of a preview, which replaces the provisioner's resource if it `builds`.
+fn conflicts(project: &mut Project, builds: bool) -> Vec<Conflict> {
+    project.replace = Vec::from_iter(builds.then(|| "terraform_data.a".to_owned()));
+    Conflict::among(&project.preview().unwrap().summary.warnings)
+}
+
+#[test]
+fn build_stops_at_the_copy_of_a_file_that_any_earlier_apply_has_deleted() {
+    let mut project = installed();
+    fs::create_dir(project.storage("apply/build")).unwrap();
+    fs::write(project.storage("apply/build/script"), "old").unwrap();
+    project.files.remove("obsolete");
+    assert_eq!(conflicts(&mut project, true), []);
+
+    project.files.remove("script");
+    assert_eq!(conflicts(&mut project, false), []);
+    project.converge();
+    let found = conflicts(&mut project, true);
+    assert!(found[0].fact.contains("build/script"), "{found:?}");
+    assert!(found[0].way_out.contains("--clean-workdir"), "{found:?}");
+
+    project.configuration.clean_workdir = true;
+    assert_eq!(conflicts(&mut project, true), []);
+
+    // An apply that has accepted the conflict settles it.
+    project.configuration.clean_workdir = false;
+    project.converge();
+    assert_eq!(conflicts(&mut project, true), []);
+    assert_eq!(read(&project, "apply/build/script").unwrap(), "old");
 }

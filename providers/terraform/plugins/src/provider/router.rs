@@ -24,7 +24,7 @@ use crate::relative_paths;
 use crate::reserved::{self, is_builtin};
 use crate::running::Resume;
 use crate::session::CallEnvironment;
-use crate::stored::StoredObject;
+use crate::stored::{Interruption, StoredObject};
 
 const BLOCKED_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -104,9 +104,7 @@ impl Router {
             LostProvisioning::NotStarted if is_builtin(&ctx.config) && !has_object => {
                 return Ok(Observed::absent());
             }
-            LostProvisioning::NotStarted => {
-                "the create was interrupted before its provisioners ran".to_owned()
-            }
+            LostProvisioning::NotStarted => Interruption::BeforeProvisioners.cause(),
             LostProvisioning::Failed(cause) => cause,
         };
         // A built-in type such as `terraform_data` returns an object only if given properties. An

@@ -6,25 +6,29 @@
 use anneal_provider_core::{Failure, FailureClass};
 
 use super::{ExistingObject, Resource};
+use crate::schema::Block;
 use crate::value::Value;
 
 /// The position of the account in `arn:PARTITION:SERVICE:REGION:ACCOUNT:RESOURCE`.
 const ARN_ACCOUNT_FIELD: usize = 4;
 
-/// Returns the account in the ARN of an object. Some ARNs, such as S3 bucket ARNs, have no account.
-pub fn arn_account(object: &Value) -> Option<&str> {
+/// Returns the account in the own ARN of an object that has `schema`. Some ARNs, such as those of S3
+/// buckets, have no account.
+pub fn arn_account<'a>(schema: &Block, object: &'a Value) -> Option<&'a str> {
+    // An `arn` that only the user sets names another object, such as the target of an event rule.
+    if !schema.attributes.get("arn")?.computed {
+        return None;
+    }
     let arn = object.get("arn")?.as_str()?;
     let account = arn.split(':').nth(ARN_ACCOUNT_FIELD);
     account.filter(|it| !it.is_empty())
 }
 
-impl ExistingObject {
-    pub(super) fn account(&self) -> Option<&str> {
-        arn_account(&self.state)
-    }
-}
-
 impl Resource<'_> {
+    pub(super) fn account<'a>(&self, object: &'a ExistingObject) -> Option<&'a str> {
+        arn_account(&self.schema.block, &object.state)
+    }
+
     /// Refreshes an object that the stack owns. Returns `None` if the object no longer exists.
     pub(crate) async fn refresh_owned(
         &self,
@@ -41,7 +45,7 @@ impl Resource<'_> {
         known: &ExistingObject,
         found: Option<&ExistingObject>,
     ) -> Result<(), Failure> {
-        match (known.account(), found.and_then(ExistingObject::account)) {
+        match (self.account(known), found.and_then(|it| self.account(it))) {
             (Some(expected), Some(actual)) if expected != actual => {
                 self.session.account.withdraw();
                 let message = format!(
@@ -54,5 +58,39 @@ impl Resource<'_> {
             }
             _ => Ok(()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::schema::{Attribute, AttributeKind};
+    use crate::value::Type;
+
+    #[test]
+    fn only_an_arn_that_the_provider_computes_names_the_account() {
+        let account = |computed: bool, arn: &str| {
+            let attribute = Attribute {
+                kind: AttributeKind::Value(Type::String),
+                description: String::new(),
+                required: !computed,
+                optional: false,
+                computed,
+                sensitive: false,
+                write_only: false,
+                deprecated: false,
+            };
+            let schema = Block {
+                attributes: [("arn".to_owned(), attribute)].into(),
+                ..Block::default()
+            };
+            let object = Value::object([("arn", Value::string(arn))]);
+            arn_account(&schema, &object).map(str::to_owned)
+        };
+        let parameter = "arn:aws:ssm:eu-west-1:111:parameter/a";
+        assert_eq!(account(true, parameter).as_deref(), Some("111"));
+        assert_eq!(account(false, parameter), None);
+        assert_eq!(account(true, "arn:aws:s3:::bucket"), None);
+        assert_eq!(account(true, ""), None);
     }
 }

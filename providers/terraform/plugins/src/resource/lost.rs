@@ -17,6 +17,7 @@ use crate::client::Outcome;
 use crate::diagnostics::error_summary;
 use crate::plan::storable;
 use crate::provision;
+use crate::stored::Interruption;
 use crate::value::{Value, null};
 use crate::wire::ApplyResourceChangeResponse;
 
@@ -226,7 +227,7 @@ impl Resource<'_> {
             Err(_) if self.consent() == LostCreateConsent::None => found,
             Err(failure) => return Err(failure),
         };
-        let cause = "the create was interrupted, so the object may be incomplete";
+        let cause = Interruption::InCall.cause();
         object.is_tainted = true;
         object.guard = self.is_hcl.then(|| provision::until_replaced(cause));
         ctx.report_lost_create(LostCreateFinding::Created);

@@ -94,7 +94,13 @@ impl Run {
 
         let fresh = self.cluster.dir().join(format!("restored-{}", now_us()));
         let directory = fresh.to_string_lossy();
-        let restore = ["restore", &file, "--data-dir", &directory];
+        let restore = [
+            "restore",
+            &file,
+            "--data-dir",
+            &directory,
+            "--keep-certificates",
+        ];
         let begun = self.rebootstrap_cluster(&restore).await?;
         let rebootstrap = Rebootstrap {
             at_us: self.await_provider_calls().await,

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::{
     super::{
         content::{CloudProtocol, Content, Item, template},
-        load::OBSERVE_MS,
+        load::heal_often,
         operator::Situation,
         progress::SLOW_POLL_INTERVAL,
         run::{HANG_GUARD, Run},
@@ -128,7 +128,7 @@ impl Run {
         }
         let mut submission =
             Submission::up(witness.name.clone(), "chaos.json", document.to_string());
-        submission.options.observe_interval_ms = Some(OBSERVE_MS);
+        heal_often(&mut submission);
         let submitted = self.client.submit(&submission).await;
         submitted.map_err(|error| Failure::Product(format!("cannot create {name}: {error}")))?;
         self.await_in_sync(name).await

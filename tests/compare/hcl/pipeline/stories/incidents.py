@@ -5,7 +5,6 @@ import json
 import re
 import signal
 from collections.abc import Iterator
-from urllib.error import HTTPError
 
 from job import Command, Job
 from team import Team
@@ -73,8 +72,8 @@ def runner_dies_and_the_job_is_retried(team: Team) -> None:
         apply.kill()
         team.cloud.revoke(job.login)
     with team.job() as job:
-        # Only OpenTofu leaves a lock.
-        with contextlib.suppress(HTTPError):
+        # Only OpenTofu leaves a lock. A cluster holds its own lock until the apply has ended.
+        if not team.side.members:
             lock = json.loads(request("GET", f"{job.env['AWS_ENDPOINT_URL']}/{BUCKET}/incidents/app.tflock"))
             job.run(f"tofu force-unlock -force {lock['ID']}")
         job.run("tofu apply -auto-approve")

@@ -9,7 +9,7 @@ def moving_in(team: Team) -> None:
         job.run(f"{team.side.real_tofu} apply -auto-approve")
     with team.job() as job:
         if team.side.members:
-            job.run("tofu apply -auto-approve -import-state -publish-state")
+            job.run("tofu apply -auto-approve -import-state")
         job.expect_no_changes()
     team.apply("-var=release=2")
 

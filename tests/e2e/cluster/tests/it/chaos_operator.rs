@@ -59,6 +59,7 @@ impl Fixture {
         let content = Content::from([(RESOURCE.to_owned(), item)]);
         let text = template(&content, STACK, &config);
         let mut submission = Submission::up(StackName::new(STACK), "chaos.json", text);
+        submission.options.set_drift(v1::DriftPolicy::Heal);
         submission.options.observe_interval_ms = Some(0);
         let options = SubmitOptions {
             adopt,

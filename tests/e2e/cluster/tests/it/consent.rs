@@ -22,7 +22,7 @@ const STACK: &str = "app";
 fn up(cluster: &Cluster, anneal: &Anneal, template: &str, observe_interval: &str) {
     fs::write(cluster.dir().join("stack.json"), template).unwrap();
     let interval = format!("--observe-interval={observe_interval}");
-    anneal.ok(&["up", STACK, "-f", "stack.json", &interval]);
+    anneal.ok(&["up", STACK, "-f", "stack.json", "--drift=heal", &interval]);
 }
 
 /// Runs a drift check. Ignores the exit code, which depends on whether an action is already held

@@ -154,7 +154,15 @@ fn create_http_objects(cluster: &Cluster, service: &RestService, count: usize, i
     let names = (0..count).map(|number| format!("item{number}"));
     let resources = names.map(|name| (name.clone(), service.resource(&name, &name, json!({}))));
     let file = write_template(cluster, "kept", &resources.collect());
-    let up = ["up", "kept", "-f", &file, "--observe-interval", interval];
+    let up = [
+        "up",
+        "kept",
+        "-f",
+        &file,
+        "--drift=heal",
+        "--observe-interval",
+        interval,
+    ];
     cluster.anneal().ok(&up);
 }
 
@@ -178,7 +186,7 @@ fn no_object_is_recreated_if_many_vanish_at_once() {
 }
 
 #[test]
-fn single_vanished_object_is_recreated_in_background() {
+fn healing_stack_recreates_a_single_vanished_object_in_background() {
     let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
     create_http_objects(&cluster, &service, 6, "500ms");
     service.remove("/item3/");

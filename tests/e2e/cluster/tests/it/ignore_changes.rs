@@ -125,7 +125,7 @@ fn ignoring_all_properties_survives_patch_and_rollback() {
     let patch = json!({"resources": {"other": {"type": "OS::Heat::None"}}});
     fs::write(cluster.dir().join("patch.json"), patch.to_string()).expect("a patch");
     anneal.ok(&["stack", "patch", "s", "-f", "patch.json", "--wait=60s"]);
-    anneal.ok(&["stack", "rollback", "s", "--to", "1", "--wait=60s"]);
+    anneal.ok(&["stack", "rollback", "s", "--to", "1", "--yes", "--wait=60s"]);
     assert_eq!(drift(&cluster), None);
     assert_eq!(service.get(POOL), json!({"id": 1, "size": 5}));
 }

@@ -235,6 +235,36 @@ resources:
         "{message}"
     );
 
+    // The same holds for a resource that only a later signal declares.
+    let group = "heat_template_version: 2021-04-16
+resources:
+  group:
+    type: OS::Heat::AutoScalingGroup
+    properties:
+      min_size: 0
+      max_size: 1
+      resource: { type: Anneal::Command, properties: { create: [id] } }
+  grow:
+    type: OS::Heat::ScalingPolicy
+    properties:
+      adjustment_type: change_in_capacity
+      auto_scaling_group_id: { get_resource: group }
+      scaling_adjustment: 1
+";
+    let (status, output) = demo.create("group", group);
+    assert_eq!(status, StatusCode::CREATED, "{output}");
+    demo.wait_for("group", "COMPLETE");
+    let namespace = format!("--namespace={}", demo.project);
+    let root = cluster.anneal();
+    root.ok(&["resource", "signal", "group", "grow", &namespace]);
+    eventually("the signal is rejected", TEST_TIMEOUT, || {
+        let history = root
+            .ok(&["stack", "history", "group", "-ojson", &namespace])
+            .out;
+        let is_rejected = history.contains("privileges of the cluster members");
+        is_rejected.then_some(()).ok_or(history)
+    });
+
     // A Keystone user must not be able to use the member's own cloud credentials by naming their
     // `clouds.yaml` entry.
     let template = format!(

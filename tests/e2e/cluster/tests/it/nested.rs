@@ -118,7 +118,7 @@ fn group_of_templates_is_created_scaled_patched_and_rolled_back() {
     let names = anneal.json(&["output", "site", "names"]);
     assert_eq!(names, Ok(json!({ "0": "page0" })));
 
-    anneal.ok(&["stack", "rollback", "site", "--to=2", "--wait=2m"]);
+    anneal.ok(&["stack", "rollback", "site", "--to=2", "--yes", "--wait=2m"]);
     assert_eq!(files(&site), ["index", "page0", "page1", "page2"]);
     anneal.ok(&["stack", "delete", "site", "--wait=2m"]);
     assert!(!site.exists());
@@ -177,7 +177,7 @@ resources:
     properties:
       min_size: 1
       max_size: 3
-      resource: { type: Anneal::Command, properties: { create: 'mktemp -p SITE', delete: 'ls SITE | head -n 1 | xargs -I{} rm SITE/{}' } }
+      resource: { type: Anneal::Command, properties: { create: 'mktemp -p SITE', idempotent: true, delete: 'ls SITE | head -n 1 | xargs -I{} rm SITE/{}' } }
   more:
     type: OS::Heat::ScalingPolicy
     properties: { auto_scaling_group_id: { get_resource: files }, adjustment_type: change_in_capacity, scaling_adjustment: 1 }
@@ -324,7 +324,7 @@ fn member_choice_and_cooldown_survive_a_leader_change_and_a_rollback() {
     assert_creates_no_revision(&anneal, "pool", &["-f", "pool.yaml"]);
     run("up pool -f pool.yaml -p size=4 --no-refresh --wait=2m");
     wait_for_group(&["0", "2", "3", "4"]);
-    run("stack rollback pool --to=2 --wait=2m");
+    run("stack rollback pool --to=2 --yes --wait=2m");
     wait_for_group(&["0", "2"]);
     run("up pool -f pool.yaml -p size=4 --no-refresh --wait=2m");
     wait_for_group(&["0", "2", "5", "6"]);

@@ -73,30 +73,41 @@ fn restore_revokes_tokens_unless_the_operator_keeps_them() {
 }
 
 #[test]
-fn restore_warns_about_certificates_and_revokes_them_on_request() {
+fn restore_revokes_client_certificates_and_on_request_those_of_members() {
     let mut cluster = Cluster::start_secure(Vec::new(), 1, &[]);
     let admin = cluster.anneal();
     let key = cluster.credentials().expect("a key").encryption_key_file();
     let key = ["--encryption-key-file", key.as_str()];
     admin.ok(&["cluster", "backup", "backup"]);
+    let flags = cluster.credentials().expect("certificates").flags();
+    let variables = flags.chunks(2).take(3).map(|flag| {
+        let name = flag[0].trim_start_matches("--tls-").to_uppercase();
+        (format!("ANNEAL_TLS_{name}"), flag[1].clone())
+    });
+    let member = admin.clone().with_variables(variables.collect());
+    let renew = "tls client tester --role admin --renew --dir credentials";
+    let renew = Vec::from_iter(renew.split(' '));
+    let cut_off = "issued before the cluster was restored";
 
-    let output = restore(&mut cluster, "kept", &key);
+    // Keep: the operator still trusts the certificates.
+    let keeping = [&key[..], &["--keep-certificates"]].concat();
+    let output = restore(&mut cluster, "kept", &keeping);
     assert!(output.contains("anneal cluster revoke"), "{output}");
     wait_for_whoami(&admin, "");
 
+    let output = restore(&mut cluster, "default", &key);
+    assert!(output.contains("--role admin --renew"), "{output}");
+    wait_for_whoami(&admin, cut_off);
+    // Keep: the certificates of members, and the first one that is issued afterwards.
+    member.ok(&["whoami"]);
+    admin.ok(&renew);
+    admin.ok(&["whoami"]);
+
     let revoking = [&key[..], &["--revoke-certificates"]].concat();
     restore(&mut cluster, "revoked", &revoking);
-    wait_for_whoami(&admin, "issued before the cluster was restored");
-    // The cluster now rejects certificates issued before the restore. Certificate timestamps have
-    // one-second resolution, so a new certificate from the same second is rejected too. Keep
-    // renewing until a certificate is accepted.
-    let variables = cluster.credentials().expect("certificates").variables();
-    let (_, certificate) = &variables[1];
-    let name = std::path::Path::new(certificate).file_stem();
-    let name = name.and_then(|name| name.to_str()).expect("a name");
-    let renew = ["tls", "client", name, "--role", "admin", "--renew"];
-    eventually("a new certificate is accepted", TEST_TIMEOUT, || {
-        admin.ok(&[&renew[..], &["--dir", "credentials"]].concat());
+    admin.ok(&renew);
+    wait_for_whoami(&member, cut_off);
+    eventually("the cluster resumes", TEST_TIMEOUT, || {
         admin.json(&["cluster", "resume"])
     });
     cluster.credentials().expect("a CA").renew_certificate();
@@ -139,7 +150,8 @@ fn copy_with_tls_does_not_resume_beside_a_cluster_without_tls() {
     let mut old = Cluster::start(1, &[]);
     let credentials = Credentials::generate(&old.dir().join("tls"), vec!["127.0.0.1".to_owned()]);
     let flags = credentials.flags();
-    let copy = restore_beside(&old, &[], &Vec::from_iter(flags.iter().map(String::as_str)));
+    let flags = Vec::from_iter(flags.iter().map(String::as_str));
+    let copy = restore_beside(&old, &["--keep-certificates"], &flags);
     let restored = Anneal::against(copy.address(), old.dir());
     let restored = restored.with_variables(credentials.variables());
     assert_resumes_only_after_stop(&mut old, &restored, "is still running");
@@ -281,7 +293,8 @@ fn an_object_replaced_after_the_backup_is_announced_and_can_be_adopted() {
         });
         json!([pending[0]["action"], pending[0]["may_duplicate"]])
     };
-    assert_eq!(preview(), json!(["create", true]));
+    // The recreation of the missing object is held.
+    assert_eq!(preview(), json!(["none", false]));
     anneal.submit(&["shop", "-f", &file, "--adopt"]);
     assert_eq!(preview(), json!(["take_back", false]));
     anneal.ok(&["cluster", "resume"]);

@@ -131,7 +131,9 @@ fn cancel_interrupts_a_running_step() {
         let _worker = worker.serve(client).await.unwrap();
         let flow = start(client, json!({"last": {"type": "shop::Slow"}})).await;
         STARTED.notified().await;
-        assert!(flow.cancel().await.unwrap());
-        assert_eq!(flow.wait().await.unwrap(), FlowOutcome::Undone);
+        // A concurrent wait must not take the pause that interrupts the step for the end.
+        let (is_cancelled, outcome) = tokio::join!(flow.cancel(), flow.wait());
+        assert!(is_cancelled.unwrap());
+        assert_eq!(outcome.unwrap(), FlowOutcome::Undone);
     });
 }

@@ -47,11 +47,7 @@ fn only_an_auto_approved_apply_reuses_the_reads_of_its_plan() {
     // The plan's read also reveals that the credentials belong to another account.
     project.write("../mode", "account=222");
     project.write("main.tf", "");
-    project.take_calls();
-    let mut apply = spawn_apply(&project);
-    wait_until("a deletion is retried", || count_reads(&project) > 3 + 3);
-    apply.kill().unwrap();
-    apply.wait().unwrap();
+    assert!(project.fails(&["apply", "--yes"]).contains("account 222"));
     assert_eq!(project.cloud.names(), ["a", "b", "c"]);
 }
 

@@ -155,6 +155,57 @@ fn stack_needs_an_explicit_choice_to_use_the_credentials_of_the_cluster() {
 }
 
 #[test]
+fn inputs_of_the_caller_are_replaced_only_by_a_choice_that_the_stack_remembers() {
+    let project = served(
+        r#"resource "terraform_data" "a" {
+          input = file("~/.cloud/key")
+          provisioner "local-exec" { command = "echo $OTHER_KEY,${self.input} >> @SEEN@" }
+        }"#,
+    );
+    project.write("../caller/.cloud/key", "caller-key");
+    let caller = |home: &str, key: &str| {
+        let mut variables = project.variables();
+        variables.push(("HOME".into(), project.path(home).display().to_string()));
+        variables.push(("OTHER_KEY".into(), key.into()));
+        project.anneal().with_variables(variables)
+    };
+    let other = caller("../caller", "caller");
+    let assert_refused = |command: &[&str]| {
+        let refused = other.run(command);
+        let flags = "--pass-env 'OTHER_KEY' --pass-file '~/.cloud/key'";
+        assert!(
+            refused.code == 1 && refused.err.contains(flags),
+            "{refused:#?}"
+        );
+    };
+    assert_refused(&["apply", "--yes"]);
+
+    let same = caller("../member-home", "member");
+    same.ok(&["plan", "-out=../saved"]);
+    assert_refused(&["apply", "--yes", "../saved"]);
+    let token = project.ok(&["token", "create", "reviewer", "--role=operator"]);
+    let review = same.json(&["plan", "--request-review"]).unwrap();
+    let id = review["id"].as_str().unwrap();
+    let mut variables = project.variables();
+    variables.push(("ANNEAL_TOKEN".into(), token.out.trim().into()));
+    let reviewer = project.anneal().with_variables(variables);
+    reviewer.ok(&["review", "approve", id, "--yes"]);
+    assert_refused(&["review", "apply", id]);
+    same.ok(&["review", "apply", id]);
+    assert_eq!(project.read("../seen"), "member,member-key\n");
+
+    assert_refused(&["plan"]);
+    other.ok(&["apply", "--yes", "--cluster-credentials"]);
+    same.ok(&["apply", "--yes"]);
+    let replace = ["apply", "--yes", "--replace=terraform_data.a"];
+    other.ok(&replace);
+
+    let passed = ["--pass-env=OTHER_KEY", "--pass-file=~/.cloud/key"];
+    other.ok(&[&replace[..], &passed].concat());
+    assert!(project.read("../seen").ends_with("\ncaller,caller-key\n"));
+}
+
+#[test]
 fn next_job_finishes_an_apply_whose_credentials_have_expired() {
     let project = served(
         r#"resource "terraform_data" "a" {

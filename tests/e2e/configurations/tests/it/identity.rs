@@ -38,7 +38,7 @@ fn check_two_environments(project: &Project) {
     ok(project, "init -backend-config=prod.hcl");
     ok(
         project,
-        "apply --yes --start-empty -var env=prod --tag blue",
+        "apply --yes --start-empty --publish-state=false -var env=prod --tag blue",
     );
 
     ok(project, "init -reconfigure -backend-config=key=staging");
@@ -49,7 +49,10 @@ fn check_two_environments(project: &Project) {
     ] {
         assert_fails(project, &format!("{command} --yes -var env=staging"), hint);
     }
-    ok(project, "plan -out=saved --start-empty -var env=staging");
+    ok(
+        project,
+        "plan -out=saved --start-empty --publish-state=false -var env=staging",
+    );
 
     // A saved plan keeps its stack, and a rotated credential selects the same stack.
     ok(
@@ -171,9 +174,9 @@ fn arguments_in_the_environment_precede_the_command_line() {
         "more.tf",
         "resource \"aws_vpc\" \"a\" {}\nresource \"local_file\" \"a\" {}",
     );
-    let warned = anneal.run(&["tofu", "apply"]).err;
-    assert!(warned.contains("do not use your AWS_PROFILE"), "{warned}");
-    assert!(warned.contains("--pass-env 'AWS_*'"), "{warned}");
+    let refused = anneal.run(&["tofu", "apply"]).err;
+    assert!(refused.contains("uses your AWS_PROFILE"), "{refused}");
+    assert!(refused.contains("--pass-env 'AWS_*'"), "{refused}");
     std::fs::remove_file(project.path("more.tf")).unwrap();
     assert_eq!(project.output("env"), "a b");
     anneal.ok(&["apply", "-var", "env=last"]);

@@ -159,14 +159,35 @@ fn first_apply_replaces_an_object_whose_provisioner_never_started() {
     assert_applies(&project, &[], &["delete a", "create a"]);
 }
 
-#[test]
-fn import_block_settles_a_lost_create_at_once() {
-    let project = lost_create(&[], |_| {});
-    let id = id_of_a(&project);
+/// Writes an `import` block for the object of `a`, and returns the object's id.
+fn write_import_block(project: &Project) -> String {
+    let id = id_of_a(project);
     project.write(
         "import.tf",
         &format!("import {{\nto = rehearsal_thing.a\nid = {id:?}\n}}"),
     );
+    id
+}
+
+#[test]
+fn import_block_clears_the_taint_of_a_lost_create_but_not_a_requested_one() {
+    let found = lost_create(&["--replace-lost-creates"], |_| {});
+    for project in [found, killed_in_provisioner()] {
+        let id = write_import_block(&project);
+        project.apply();
+        let changes = project.cloud.take_changes();
+        assert!(changes.iter().all(|it| it == "update a"), "{changes:?}");
+        assert_eq!(id_of_a(&project), id);
+        project.ok(&["plan", "--detailed-exitcode"]);
+        edit(&project, "taint rehearsal_thing.a");
+        assert_eq!(project.actions(&[]), ["rehearsal_thing.a: delete,create"]);
+    }
+}
+
+#[test]
+fn import_block_settles_a_lost_create_at_once() {
+    let project = lost_create(&[], |_| {});
+    let id = write_import_block(&project);
     project.apply();
     assert!(
         !project

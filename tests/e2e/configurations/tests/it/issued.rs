@@ -237,7 +237,7 @@ fn check_during_an_apply_evaluates_late_inputs_with_its_own_token() {
         (project.path("../started").exists().then_some(())).ok_or_else(String::new)
     });
     let opened = Calls::take(&project).of("OpenEphemeralResource");
-    assert_eq!(opened, ["apply by token ann", "plan by token ann"]);
+    assert_eq!(opened, ["apply by token ann"]);
 
     ann.run(&["stack", "check", ROOT, "--report-only"]);
     let calls = Calls::take(&project);
@@ -445,7 +445,7 @@ fn plan_gives_later_calls_a_process_with_the_renewed_token() {
 }
 
 #[test]
-fn backend_gets_an_apply_token_only_for_a_write() {
+fn backend_gets_an_apply_token_only_for_an_apply() {
     let backend = Backend::start();
     let mut project = backend.project(THING);
     let mut variables = project.variables();
@@ -471,12 +471,14 @@ fn backend_gets_an_apply_token_only_for_a_write() {
     let ann = operator(&project, project.anneal(), "ann");
     ann.ok(&["apply", "--yes", "--publish-state", "--start-empty"]);
     let mut applied = requests();
-    assert!(applied.remove("GET plan by token ann"), "{applied:?}");
     assert!(applied.contains("POST apply by token ann"), "{applied:?}");
-    // A plan asks an `http` backend about its lock by taking the lock.
     applied.retain(|it| !it.ends_with("apply by token ann"));
-    let plan = ["LOCK plan by token ann", "UNLOCK plan by token ann"];
-    assert_eq!(Vec::from_iter(applied), plan);
+    assert!(applied.is_empty(), "{applied:?}");
+    ann.ok(&["plan"]);
+    let mut planned = requests();
+    assert!(planned.contains("GET plan by token ann"), "{planned:?}");
+    planned.retain(|it| !it.ends_with("plan by token ann"));
+    assert!(planned.is_empty(), "{planned:?}");
 
     project.cloud.remove("a");
     let checked = ann.run(&["stack", "check", ROOT, "--detailed-exitcode"]);
@@ -501,11 +503,90 @@ fn backend_gets_an_apply_token_only_for_a_write() {
 }
 
 #[test]
-fn new_stack_that_misses_a_pattern_gets_a_warning() {
+fn new_stack_needs_an_explicit_name_where_rules_compete() {
+    const CONFLICT: &str = "conflict[derived_stack_name]";
     let project = served(THING);
-    let warns = |arguments: &[&str]| project.ok(arguments).err.contains("such as 'prod-*'");
-    project.ok(&rule(&["--stacks", "prod-*"]));
-    assert!(!warns(&["plan", "--stack", "prod-app"]));
-    assert!(warns(&["apply", "--yes"]));
-    assert!(!warns(&["plan"]));
+    assert!(!project.ok(&["plan"]).err.contains(CONFLICT));
+    project.ok(&rule(&["--stacks=prod-*", "--env=ACCOUNT=prod"]));
+    assert!(project.ok(&["plan"]).err.contains(CONFLICT));
+    assert!(project.fails(&["apply", "--yes"]).contains(CONFLICT));
+    project.ok(&["plan", "--stack", ROOT, "-out=../saved"]);
+
+    project.write("anneal-roots.toml", "[[roots]]\npath = '.'\n");
+    let failed = project.anneal().run(&["apply", "--all", "--yes"]);
+    assert!((failed.out + &failed.err).contains(CONFLICT));
+    assert!(project.cloud.names().is_empty());
+
+    let named = "[[roots]]\npath = '.'\nstack = 'prod-{directory}'\n";
+    project.write("anneal-roots.toml", named);
+    let name = format!("prod-{ROOT}");
+    assert!(
+        project
+            .ok(&["plan", "--all", "-o", "json"])
+            .out
+            .contains(&name)
+    );
+    project.ok(&["tofu", "apply", "-auto-approve"]);
+    project.ok(&["stack", "show", &name]);
+    // The stack is found by its identity from now on.
+    project.write("anneal-roots.toml", "broken");
+    project.ok(&["apply", "--yes"]);
+}
+
+/// Returns a configuration that reads its caller, as `aws_caller_identity` does, and stores `input`.
+fn storing(input: &str) -> String {
+    format!(
+        r#"data "rehearsal_login" "caller" {{ file = pathexpand("~/.anneal-tokens/aws/role") }}
+        locals {{ caller = regex("arn:.*", nonsensitive(data.rehearsal_login.caller.token)) }}
+        resource "terraform_data" "first" {{}}
+        resource "terraform_data" "key" {{ input = {input} }}"#
+    )
+}
+
+#[test]
+fn no_apply_stores_the_plan_role_as_its_caller() {
+    const CONFLICT: &str = "conflict[plan_role_stored]";
+    let project = served(&storing("local.caller"));
+    let run = |line: &str| project.anneal().run(&Vec::from_iter(line.split(' ')));
+    let set = "namespace credentials set default aws --plan-role=arn:aws:iam::1:role/viewer \
+               --apply-role=arn:aws:iam::1:role/deployer";
+    assert_eq!(run(set).code, 0);
+    let applied = project.ok(&["apply", "--yes"]).out;
+    assert!(applied.contains("role/deployer"), "{applied}");
+
+    let shown = run("plan");
+    assert!(
+        shown.code == 0 && shown.err.contains("its own role"),
+        "{shown:#?}"
+    );
+    assert!(!shown.err.contains(CONFLICT), "{shown:#?}");
+    assert!(run("plan -out=../saved").err.contains(CONFLICT));
+    assert_eq!(
+        run("namespace set default --require-approval destructive").code,
+        0
+    );
+    let shown = run("plan");
+    assert!(
+        shown.code == 0 && shown.err.contains(CONFLICT),
+        "{shown:#?}"
+    );
+    for (input, command) in [
+        ("local.caller", "plan --request-review"),
+        (r#"split("/", local.caller)[1]"#, "apply --yes"),
+        (
+            "jsonencode([local.caller, terraform_data.first.id])",
+            "apply --yes",
+        ),
+    ] {
+        project.write("main.tf", &storing(input));
+        let refused = run(command);
+        let is_named = refused.err.contains("pin `input` of terraform_data.key");
+        assert!(refused.code == 1 && is_named, "{refused:#?}");
+    }
+
+    // The configuration uses the caller's account, and names the plan role on purpose.
+    let pinned = r#""arn:aws:iam::${split(":", local.caller)[4]}:role/viewer""#;
+    project.write("main.tf", &storing(pinned));
+    let applied = project.ok(&["apply", "--yes"]).out;
+    assert!(applied.contains("role/viewer"), "{applied}");
 }

@@ -192,12 +192,12 @@ fn program_gets_the_repository_and_for_one_run_the_ignored_files() {
     let project = with_script("sh run.sh");
     project.write(
         "run.sh",
-        "cat ../sql/1.sql dist/app .env; echo $ANNEAL_GIT_BRANCH",
+        "cat ../sql/1.sql dist/.htaccess .env; echo $ANNEAL_GIT_BRANCH",
     );
     project.write("../.git/HEAD", "");
     project.write("../.gitignore", "/*\n!/app\n!/sql\ndist\n.env");
     project.write("../sql/1.sql", "tracked,");
-    project.write("dist/app", "ignored-content,");
+    project.write("dist/.htaccess", "ignored-content,");
     project.write(".env", "hidden-content,");
     let mut variables = project.variables();
     variables.push(("GITHUB_HEAD_REF".into(), "topic".into()));

@@ -57,7 +57,6 @@ mod store;
 mod templates;
 mod tokens;
 mod transient;
-mod trimming;
 mod type_change;
 mod unfinished;
 mod variable_files;

@@ -72,8 +72,8 @@ fn log_has_the_lines_of_a_reviewed_apply() {
 }
 
 #[test]
-fn enforced_encryption_needs_a_key() {
-    let block = "terraform {\nencryption {\nstate { enforced = true }\n}\n}\n";
+fn declared_encryption_needs_a_key() {
+    let block = "terraform {\nencryption {\nstate { method = method.aes_gcm.main }\n}\n}\n";
     let project = Project::new(r#"resource "terraform_data" "a" { input = "plain-password" }"#);
     let enforcing = with_variables(&project, &[("TF_ENCRYPTION", "state { enforced = true }")]);
     assert!(enforcing.run(&APPLY).err.contains("ANNEAL_ENCRYPTION_KEY"));
@@ -87,13 +87,8 @@ fn enforced_encryption_needs_a_key() {
     with_variables(&project, &[("ANNEAL_ENCRYPTION_KEY", &"k".repeat(32))]).ok(&APPLY);
     assert!(!contains(&project.path(".anneal"), "plain-password"));
 
-    let lenient = Project::new(&block.replace("true", "false"));
-    assert!(
-        lenient
-            .ok(&APPLY)
-            .err
-            .contains("the state is not encrypted")
-    );
+    unencrypted.write("encryption.tf", &block.replace("aes_gcm", "unencrypted"));
+    unencrypted.ok(&APPLY);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Tests imports of objects whose ids another stack already has.
+//! Tests imports of objects whose ids another stack or another account already has.
 
 use anneal_test_configurations::Project;
 
@@ -47,6 +47,40 @@ fn equal_id_in_another_account_is_imported_without_a_warning() {
     assert_eq!(project.cloud.take_changes(), ["delete a"]);
     let first = project.ok(&["tofu", "state", "list"]).out;
     assert_eq!(first, "rehearsal_thing.a\n");
+}
+
+#[test]
+fn namesake_in_another_account_is_taken_only_by_an_explicit_move() {
+    let project = with_importer();
+    let importer = project.read("../other/main.tf");
+    project.write("../other/main.tf", &thing("a", ""));
+    project.write(
+        "../old.tfstate",
+        &project.ok(&["tofu", "state", "pull"]).out,
+    );
+    project.write("../mode", "account=2");
+    for command in [
+        "plan",
+        "apply --yes --refresh-only",
+        "destroy --yes",
+        "apply ../other --yes --import-state ../old.tfstate",
+    ] {
+        let error = project.fails(&Vec::from_iter(command.split(' ')));
+        let fact = "rehearsal_thing.a belongs to account 1";
+        assert!(
+            error.contains(fact) && error.contains("state rm"),
+            "{error}"
+        );
+    }
+
+    project.ok(&["tofu", "state", "rm", "rehearsal_thing.a"]);
+    project.write("main.tf", &importer);
+    project.ok(&["apply", "--yes"]);
+    project.ok(&["plan", "-detailed-exitcode"]);
+
+    project.write("../mode", "account=3");
+    project.write("main.tf", REMOVED);
+    assert_applies(&project, &[], &[]);
 }
 
 /// Returns a project in which `a` has only a deposed object, and imports the object `imported`.

@@ -68,7 +68,15 @@ fn local_state_of_another_directory_replaces_its_state_file() {
 fn apply_sibling(project: &Project, name: &str, source: &str, args: &[&str]) {
     project.write(&format!("../{name}/main.tf"), source);
     let directory = format!("../{name}");
-    project.ok(&[&["apply", "--yes", "--start-empty", &directory], args].concat());
+    // The backends of these tests only identify a stack, and must not be contacted.
+    let apply = [
+        "apply",
+        "--yes",
+        "--start-empty",
+        "--publish-state=false",
+        &directory,
+    ];
+    project.ok(&[&apply, args].concat());
 }
 
 /// Applies a template to the stack `name`.

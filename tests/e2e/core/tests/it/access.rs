@@ -150,6 +150,49 @@ fn other_local_users_need_a_token_and_get_its_role() {
 }
 
 #[test]
+fn token_is_not_sent_to_another_users_listener() {
+    if !geteuid().is_root() {
+        skip("needs root, to listen as another user");
+    }
+    let cluster = Cluster::start(1, &[]);
+    let token = cluster
+        .anneal()
+        .ok(&["token", "create", "--role", "viewer"]);
+    // A socket belongs to the user of the thread that opens it.
+    let listener = std::thread::spawn(|| {
+        rustix::thread::set_thread_uid(rustix::process::Uid::from_raw(OTHER_UID)).expect("root");
+        std::net::TcpListener::bind("127.0.0.1:0").expect("a free port")
+    });
+    let listener = listener.join().expect("a listener");
+    let address = listener.local_addr().expect("an address").to_string();
+    let whoami = |endpoints: &str, trusted: &str| {
+        let variables = vec![
+            ("ANNEAL_TOKEN".to_owned(), token.out.trim().to_owned()),
+            ("ANNEAL_MEMBER_USER".to_owned(), trusted.to_owned()),
+        ];
+        let anneal = Anneal::against(endpoints, cluster.dir()).with_variables(variables);
+        anneal.run(&["whoami", "--timeout", "5s"])
+    };
+    let received = || {
+        let (mut connection, _) = listener.accept().expect("a connection");
+        let mut bytes = Vec::new();
+        std::io::Read::read_to_end(&mut connection, &mut bytes).expect("a closed connection");
+        bytes.len()
+    };
+
+    let way_out = format!("ANNEAL_MEMBER_USER={OTHER_UID}");
+    assert_contains_all(&whoami(&address, "").err, &["was not sent", &way_out]);
+    assert_eq!(received(), 0);
+
+    // Keep: the other members still serve the client, and a named user gets the request.
+    let both = format!("{address},{}", cluster.endpoints());
+    assert_contains_all(&whoami(&both, "").out, &["viewer"]);
+    assert_eq!(received(), 0);
+    whoami(&both, &format!("nobody,{OTHER_UID}"));
+    assert!(received() > 0);
+}
+
+#[test]
 fn open_loopback_admits_all_local_users() {
     if !geteuid().is_root() {
         skip("needs root, to run as another user");

@@ -115,15 +115,9 @@ fn failed_command_reports_stderr_and_new_revision_fixes_it() {
     );
     let failed = anneal.run(&["up", "failing", "-f", "bad.yaml", "--wait=120s"]);
     assert_eq!(failed.code, 3, "{}{}", failed.out, failed.err);
-    // The create is retried in the background.
-    let shown = eventually("no attempt is in progress", TEST_TIMEOUT, || {
-        let shown = anneal.json(&["resource", "show", "failing", "c"])?;
-        if shown["phase"] == "failed" {
-            Ok(shown)
-        } else {
-            Err(shown.to_string())
-        }
-    });
+    let shown = anneal.json(&["resource", "show", "failing", "c"]);
+    let shown = shown.expect("the resource");
+    assert_eq!(shown["phase"], "failed");
     let reason = shown["reason"].as_str().unwrap_or_default();
     assert!(
         reason.contains("the disk of the moon is full") && reason.contains('7'),

@@ -17,7 +17,7 @@ use std::{
     process::Command,
 };
 
-use anneal_statemachine::level::{NEWEST, OLDEST_LIVE};
+use anneal_statemachine::level::{Feature, NEWEST, OLDEST_LIVE};
 use anneal_test_harness::{
     Anneal, CommandOutput, Daemon, Launch, MemberProcess, TEST_TIMEOUT, Variables, eventually,
     free_address, provider,
@@ -569,7 +569,8 @@ fn use_stopped_directory(recording: &mut Recording, objects: &ObjectDirectory) {
     }
 
     // The objects of the `files` stack no longer exist, so drift repair must recreate them.
-    if ok(&anneal, "stack show files").out.contains("protect") {
+    let is_protected = ok(&anneal, "stack show files").out.contains("protect");
+    if is_protected || recording.level >= Feature::ChosenRecreation.since() {
         approve_recreation(&anneal, objects);
     }
     for n in 0..5 {
@@ -591,7 +592,7 @@ fn use_stopped_directory(recording: &mut Recording, objects: &ObjectDirectory) {
     anneal.ok(&["stack", "delete", "files", "--wait=90s"]);
     assert_eq!(objects.names(), Vec::<String>::new());
 
-    // An upgrade changes neither a stack's id nor the drift policy of the Heat API.
+    // An upgrade does not change a stack's id, or whether the Heat API's stacks repair drift.
     anneal.ok(&["cluster", "upgrade"]);
     let patch = "outputs: {own_id: {value: {get_param: OS::stack_id}}}";
     fs::write(recording.home.join("id.yaml"), patch).expect("a patch");
@@ -601,7 +602,7 @@ fn use_stopped_directory(recording: &mut Recording, objects: &ObjectDirectory) {
     let settings = anneal.ok(&["cluster", "settings"]).out;
     if recording.level < 3 {
         assert!(own_id.parse::<u64>().is_ok(), "{own_id}");
-        assert_eq!(settings, "heat-drift: heal\n");
+        assert_eq!(settings, "heat-drift: repair\n");
     } else {
         let uuid_groups: Vec<usize> = own_id.split('-').map(str::len).collect();
         assert_eq!(uuid_groups, [8, 4, 4, 4, 12], "{own_id}");
@@ -610,7 +611,7 @@ fn use_stopped_directory(recording: &mut Recording, objects: &ObjectDirectory) {
     recording.stop();
 }
 
-/// Drift repair does not recreate the directory of a protected stack without an approval.
+/// Drift repair needs an approval to recreate a directory, unless the stack heals and is unprotected.
 fn approve_recreation(anneal: &Anneal, objects: &ObjectDirectory) {
     eventually("the recreation is held", TEST_TIMEOUT, || {
         anneal.run(&["stack", "check", "files"]);

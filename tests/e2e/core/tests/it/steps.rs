@@ -63,6 +63,7 @@ test_files! {
     test_async_steps,
     test_dynamic_flows,
     test_errors,
+    test_failed_steps,
     test_flows,
     test_fork,
     test_http2,

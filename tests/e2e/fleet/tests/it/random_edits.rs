@@ -120,7 +120,7 @@ impl Trial {
         let commit = Commit::first();
         trial.push(commit.clone());
         for root in commit.present() {
-            trial.apply_separately(root, &["--start-empty"]);
+            trial.apply_separately(root, &["--start-empty", "--publish-state=false"]);
             trial.separate_plans.insert(root.index, Ok(Value::Null));
         }
         trial

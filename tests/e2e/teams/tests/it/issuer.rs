@@ -167,7 +167,8 @@ fn key_is_sealed_and_survives_a_restore_only_on_request() {
     let key = cluster.credentials().unwrap().encryption_key_file();
     let mut restore = |data_dir: &str, flags: &[&str]| {
         let command = ["cluster", "restore", "backup", "--data-dir", data_dir];
-        let output = anneal.ok(&[&command, flags, &["--encryption-key-file", &key]].concat());
+        let access = ["--encryption-key-file", &key, "--keep-certificates"];
+        let output = anneal.ok(&[&command, flags, &access].concat());
         let data_dir = cluster.dir().join(data_dir);
         cluster.members[0].restart_with_data_dir(data_dir, Vec::new());
         cluster.wait_for_voters(1);

@@ -174,7 +174,7 @@ fn changing_the_user_keeps_objects_and_generated_files() {
 }
 
 #[test]
-fn programs_own_the_restored_files_and_cannot_change_those_of_another_stack() {
+fn programs_own_the_uploaded_files_and_cannot_change_those_of_another_stack() {
     require_root();
     let cluster = Fixture::start(1);
     cluster.project.write("../lib/large", &"x".repeat(300_000));
@@ -189,14 +189,11 @@ fn programs_own_the_restored_files_and_cannot_change_those_of_another_stack() {
         cluster.output(team, "directory")
     });
     let red = Path::new(&directories[0]).with_file_name("lib/large");
-    eventually("the idle stack is trimmed", TEST_TIMEOUT, || {
-        (!red.exists()).then_some(()).ok_or(String::new())
-    });
     let append =
         local_exec("echo >> ../lib/large").replace("data\" \"local-exec", "data\" \"append");
     cluster.apply("red", &append);
-    let restored = fs::metadata(red).unwrap();
-    assert_eq!((restored.uid(), restored.len()), (61205, 300_001));
+    let edited = fs::metadata(red).unwrap();
+    assert_eq!((edited.uid(), edited.len()), (61205, 300_001));
     cluster.apply(
         "blue",
         &(local_exec("true") + &output(r#"length(file("../lib/large"))"#)),

@@ -2,6 +2,7 @@
 
 mod changes;
 mod entry_points;
+mod limited_authors;
 mod limits;
 mod scheduling;
 

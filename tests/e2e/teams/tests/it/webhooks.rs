@@ -167,7 +167,7 @@ fn every_event_is_delivered_signed_and_without_secrets() {
     let origin_path = origin.display();
     let resources = json!({
         "page": {"type": "Anneal::File", "properties": {"path": page, "content": SECRET}},
-        "origin": {"type": "Anneal::Command", "properties": {
+        "origin": {"type": "Anneal::Command", "drift": "heal", "properties": {
             "create": format!("touch {origin_path}"),
             "read": format!("test -e {origin_path}"),
             "delete": format!("rm {origin_path}"),

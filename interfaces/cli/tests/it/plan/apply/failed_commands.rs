@@ -156,6 +156,7 @@ resources:
     properties:
       create: echo '{"id":"5432"}' > db; kill -9 $PPID
       read: cat db || exit 2
+      read_needs_create: true
       delete: rm db
 outputs: { id: { value: { get_resource: db } } }"#;
     project.write_template("shop.yaml", template);
@@ -202,7 +203,7 @@ resources:
     ] {
         let project = Project::new(template);
         project.run("up shop.yaml -p dir=site", 0);
-        project.run("destroy shop.yaml --yes --wait=1s", 4);
+        project.run("destroy shop.yaml --yes", 3);
         project.write_template("shop.yaml", &template.replace("rmdri", "rmdir"));
         assert_contains(
             &project.run("plan shop.yaml --destroy", 0).stdout,
@@ -232,7 +233,7 @@ fn edited_command_is_masked_in_its_error() {
     let template = "
 parameters: { token: { type: string, hidden: true } }
 resources:
-  site: { type: Anneal::Command, properties: { create: pwd, delete: pwd } }";
+  site: { type: Anneal::Command, properties: { create: pwd, idempotent: true, delete: pwd } }";
     let project = Project::new(template);
     project.run("up shop.yaml -p token=swordfish", 0);
     let fails_once = "test -e tried || (touch tried; echo denied KEY >&2; exit 2)";
@@ -336,28 +337,36 @@ fn corrected_read_keeps_the_object_but_still_finds_it_missing() {
 }
 
 #[test]
-fn missing_object_is_created_although_its_edited_read_fails() {
+fn missing_object_is_created_although_its_edited_read_works_only_afterwards() {
     let project = Project::new(COUNTED);
     project.run("apply shop.yaml --yes", 0);
     std::fs::remove_dir(project.path("site")).unwrap();
     // `ls` exits with 2, which means "cannot tell".
-    project.write_template("shop.yaml", &COUNTED.replace("test -d", "ls"));
-    let applied = project.run("apply shop.yaml --yes", 0);
+    let edited = COUNTED.replace("read: test -d", "read_needs_create: true\n      read: ls");
+    project.write_template("shop.yaml", &edited);
+    project.run("apply shop.yaml --yes", 0);
     assert_eq!(project.read("creates"), "\n\n");
-    let output = applied.stdout + &applied.stderr;
-    assert!(output.contains("warning: "), "{output}");
 }
 
 #[test]
-fn create_warns_if_read_has_failed_before_it() {
-    for (read, warns) in [
-        ("tesst -d site", true),
-        ("test -d site", false),
-        ("test -n \"$ANNEAL_PHYSICAL_ID\" || exit 2", false),
-    ] {
-        let project = Project::new(&COUNTED.replace("test -d site", read));
-        let applied = project.run("apply shop.yaml --yes", 0);
-        let output = applied.stdout + &applied.stderr;
-        assert_eq!(output.contains("could not tell"), warns, "{output}");
+fn failed_update_runs_once_for_each_apply() {
+    let template = |version: u32| {
+        format!(
+            "
+resources:
+  schema:
+    type: Anneal::Command
+    properties:
+      environment: {{ VERSION: '{version}' }}
+      create: 'true'
+      update: echo >> migrations; exit 1"
+        )
+    };
+    let project = Project::new(&template(1));
+    project.run("apply shop.yaml --yes", 0);
+    project.write_template("shop.yaml", &template(2));
+    for migrations in ["\n", "\n\n"] {
+        project.run("apply shop.yaml --yes", 3);
+        assert_eq!(project.read("migrations"), migrations);
     }
 }

@@ -122,6 +122,9 @@ impl Change {
             tags.retain(|tag| !is_import_tag(tag));
             tags.push(tag);
         }
+        if !self.stack_exists && (self.is_start_decided || clearance.is_backend_empty) {
+            self.publish_by_default(ctx, clearance.succeeds_state)?;
+        }
         Ok(())
     }
 

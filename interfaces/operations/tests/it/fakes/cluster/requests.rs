@@ -200,6 +200,14 @@ impl Cluster for FakeCluster {
         unexpected()
     }
 
+    async fn list_held(&self, _: &StackName) -> Result<Vec<v1::HeldAction>> {
+        unexpected()
+    }
+
+    async fn approve(&self, _: &StackName, _: &[v1::HeldAction]) -> Result<v1::ChangeReply> {
+        unexpected()
+    }
+
     async fn create_review(&self, _: v1::CreateReviewRequest) -> Result<v1::ReviewDetails> {
         unexpected()
     }

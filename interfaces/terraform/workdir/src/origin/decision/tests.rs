@@ -147,7 +147,7 @@ fn write_after_the_switch_stops_every_command() {
         |case| match case.basis {
             Imported => is_written(case),
             EmptyBackend => is_written(case) && case.start != StartMode::Empty,
-            File => is_written(case) && case.is_compatible,
+            File => is_written(case) && (case.is_compatible || case.backend == BackendKind::Local),
             Absent | Untracked => false,
         },
         |case| is_refused(case) && case.refuses_later_write(),
@@ -204,11 +204,11 @@ fn released_commands_read_no_remote_backend_and_keep_working() {
         |case| is_released(case) && case.backend != BackendKind::Local,
         |case| !reads(case) && !is_refused(case),
     );
-    // Only a state that the stack imported or published can turn out to be `Written`.
+    // A write to the imported state is a fact that stops any command.
     assert_rule(
         |case| match (case.basis, case.content) {
             (Absent, _) => is_released(case) && case.stage == Stage::Plan,
-            (_, Claimed) | (Untracked, Written) => false,
+            (_, Claimed | Written) => false,
             _ => is_released(case),
         },
         |case| !is_refused(case),

@@ -21,15 +21,13 @@ use anneal_definition::{
 
 use crate::compile::condition::Conditions;
 use crate::compile::nested::{CompositeKind, NestingLevel};
+use crate::eval::PLACEHOLDER;
 use crate::field_path::{FieldPath, Step};
 use crate::literal::Reporter;
 use crate::misread::{ExpectedType, Misread, wanted};
 use crate::parameter::Parameters;
 use crate::tree::{Entry, NodeKind, NodeRef};
 use anneal_definition::ProblemMessage;
-
-/// The type that ignores its properties and has no attributes.
-pub(crate) const PLACEHOLDER: &str = "OS::Heat::None";
 
 /// The result of looking up a resource name in a reference.
 pub(crate) enum Neighbour<'a> {
@@ -101,6 +99,9 @@ pub(crate) struct Uses {
     /// Number of errors passed to `mark_lazy` so far. Heat raises such errors only if the value is
     /// used. `catch_lazy` needs the count to tell whether any other errors occurred.
     lazy_errors: usize,
+    /// Whether a lazy error concerns a reference. Heat resolves references to find dependencies, even
+    /// in properties that it never evaluates.
+    pub(crate) has_broken_reference: bool,
 }
 
 impl Uses {
@@ -146,6 +147,12 @@ impl<'t> Folder<'_, 't, '_> {
     pub(crate) fn mark_lazy(&mut self, reported: Reported) -> Reported {
         self.uses.lazy_errors += 1;
         reported
+    }
+
+    /// Like [`Self::mark_lazy`], for a reference to a resource or an attribute that does not exist.
+    fn mark_lazy_reference(&mut self, reported: Reported) -> Reported {
+        self.uses.has_broken_reference = true;
+        self.mark_lazy(reported)
     }
 
     /// Reports an error that Heat would detect only when the value is needed. See

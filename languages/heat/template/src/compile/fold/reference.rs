@@ -44,7 +44,7 @@ impl<'a, 't> Folder<'a, 't, '_> {
             .neighbour(&resource, entry)
             .map_err(|reported| match self.constant {
                 Some(_) => reported,
-                None => self.mark_lazy(reported),
+                None => self.mark_lazy_reference(reported),
             });
         let schema = neighbour?.schema();
         if schema.is_some_and(|schema| schema.no_reference_id) {
@@ -176,7 +176,9 @@ impl<'a, 't> Folder<'a, 't, '_> {
                     // Mark the error as lazy, so that it can be downgraded to a warning if it
                     // occurs in an output. Heat allows an update to remove a nested template's
                     // output while the parent's outputs still reference it.
-                    Neighbour::Composite(CompositeKind::Template(_)) => self.mark_lazy(reported),
+                    Neighbour::Composite(CompositeKind::Template(_)) => {
+                        self.mark_lazy_reference(reported)
+                    }
                     _ => reported,
                 })
             }

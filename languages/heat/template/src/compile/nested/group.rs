@@ -64,9 +64,6 @@ pub(super) struct Members {
     pub(super) listed: BTreeSet<String>,
     /// Warnings about `removal_policies` entries that do not remove any member.
     pub(super) warnings: Vec<String>,
-    /// Whether a change of `desired_capacity` to 0 was ignored. Heat treats 0 as unset, so the
-    /// group keeps its members.
-    pub(super) ignores_zero_capacity: bool,
     /// Names of the members that the last rolling update added.
     pub(super) added: BTreeSet<String>,
     /// Maps the `N` in the attribute `resource.N` to a member name, for example `7` to

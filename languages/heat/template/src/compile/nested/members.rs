@@ -211,11 +211,6 @@ impl ResourceCompiler<'_, '_> {
         for message in &found.warnings {
             warn(&format!(".properties.{REMOVAL_POLICIES}"), message);
         }
-        if found.ignores_zero_capacity {
-            let message = "as in Heat, a desired capacity of 0 does not shrink the group; to \
-                           remove all members, set the maximum size to 0";
-            warn("", message);
-        }
         if found.batches.falls_short {
             let message = "the group is too small to keep `min_in_service` members running, \
                  because this update takes one member at a time out of service; add a member first \

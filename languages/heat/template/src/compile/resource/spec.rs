@@ -11,10 +11,11 @@ use serde_json::Value as Json;
 use super::depends_on::read_depends_on;
 use super::properties::PropertyReader;
 use super::{KEYS, Outline, ResourceCompiler, ResourceKind};
-use crate::compile::fold::{Folder, PLACEHOLDER, Scope, Uses};
+use crate::compile::fold::{Folder, Scope, Uses};
 use crate::compile::ignore_changes;
 use crate::compile::nested::CompositeKind;
 use crate::compile::provider::ConfiguredProvider;
+use crate::eval::PLACEHOLDER;
 use crate::field_path::{FieldPath, Step};
 use crate::tree::Entry;
 
@@ -122,7 +123,7 @@ impl<'a> ResourceCompiler<'a, '_> {
 }
 
 /// Reads the properties of an `OS::Heat::None` resource. Heat never evaluates these properties, so
-/// a property that uses an unknown parameter is omitted with a warning instead of causing an error.
+/// a property whose value cannot be computed is omitted with a warning instead of causing an error.
 fn read_unused<'t>(
     section: Option<Entry<'t>>,
     resource: Entry<'t>,
@@ -139,11 +140,10 @@ fn read_unused<'t>(
     });
     let collector = &mut *folder.reporter.collector;
     for error in &errors {
-        match error.problem.code {
-            ProblemCode::UnknownParameter => {
-                collector.downgrade(error, &format!("{PLACEHOLDER} ignores the property"));
-            }
-            _ => _ = collector.restore(error),
+        if folder.uses.has_broken_reference && error.problem.code != ProblemCode::UnknownParameter {
+            collector.restore(error);
+        } else {
+            collector.downgrade(error, &format!("{PLACEHOLDER} ignores the property"));
         }
     }
     properties

@@ -13,10 +13,15 @@ use anneal_statemachine::{
     id::StackId,
     view::{StackView, Status},
 };
+use anneal_telemetry::clock::now_ms;
 use serde_json::json;
 
 use super::decision::{Cause, Need};
-use crate::service::{Api, reviews::store::credentials_version, standing_reads::needed_role};
+use crate::service::{
+    Api,
+    reviews::store::credentials_version,
+    standing_reads::{Expiry, needed_role},
+};
 
 /// The context of the digest in a [`Cause`]. Changing it would replace all open reviews.
 const CAUSE_CONTEXT: &str = "anneal review cause 1";
@@ -41,8 +46,12 @@ pub(super) struct OutOfDate {
     /// Submits the reader's stored source.
     pub(super) header: v1::SubmitHeader,
     pub(super) sources: Vec<v1::ChangedSource>,
-    /// Why the cluster may not plan the reader, if a standing read has ended.
+    /// Why the cluster may not plan the reader, if a standing read has ended or gets nothing new.
     pub(super) refusal: Option<String>,
+    /// The namespaces whose changed secrets the plan does not get.
+    pub(super) withheld: Vec<String>,
+    /// When the first of the roles in `header` expires.
+    pub(super) expires_ms: Option<u64>,
     pub(super) inputs: Inputs,
 }
 
@@ -53,6 +62,8 @@ pub(super) struct Inputs {
     /// The ids and revisions of the reader, and then of the sources that exist.
     revisions: Vec<(StackId, u64)>,
     credentials_version: u64,
+    /// The namespaces whose standing reads get no new secret.
+    expired: Vec<String>,
 }
 
 impl Inputs {
@@ -93,15 +104,44 @@ fn settled_revisions(
         .collect()
 }
 
-/// Returns the roles that the reader's last apply needed.
-fn grants(namespace: &str, sources: &[SourceStack]) -> Vec<v1::Grant> {
+/// Returns the roles that the reader's last apply needed, but only that of a viewer in the `expired`
+/// namespaces.
+fn grants(namespace: &str, sources: &[SourceStack], expired: &[String]) -> Vec<v1::Grant> {
     let grant = |role: Role, namespace: &str| v1::Grant {
         role: role.as_str().to_owned(),
         namespace: Some(namespace.to_owned()),
     };
-    let of_source = |source: &SourceStack| grant(needed_role(source), &source.namespace);
+    let of_source = |source: &SourceStack| {
+        let role = if expired.contains(&source.namespace) {
+            Role::Viewer
+        } else {
+            needed_role(source)
+        };
+        grant(role, &source.namespace)
+    };
     let own = std::iter::once(grant(Role::Operator, namespace));
     own.chain(sources.iter().map(of_source)).collect()
+}
+
+/// Returns the `expired` reads of the namespaces in which a secret among the reader's `records` has
+/// `changed`, or may have.
+fn with_changed_secrets(
+    mut expired: Vec<Expiry>,
+    records: &[SourceStack],
+    changed: &[v1::ChangedSource],
+) -> Vec<Expiry> {
+    let has_changed_secret = |record: &SourceStack| {
+        let mut changes = changed.iter();
+        let change = changes.find(|it| it.namespace == record.namespace && it.name == record.name);
+        let is_secret = |name: &String| matches!(record.outputs().get(name), Some(SourceOutput::Known(it)) if it.is_sensitive);
+        // A stack that was recreated, or that has a new output, names no output.
+        change.is_some_and(|it| it.outputs.is_empty() || it.outputs.iter().any(is_secret))
+    };
+    expired.retain(|expiry| {
+        (records.iter())
+            .any(|record| record.namespace == expiry.source && has_changed_secret(record))
+    });
+    expired
 }
 
 impl Api {
@@ -128,10 +168,21 @@ impl Api {
         let Some(revisions) = settled().filter(|it| it.first() == Some(&(id, revision))) else {
             return Ok(Observation::Applying);
         };
-        header.grants = grants(&header.namespace, &records);
+        let now_ms = now_ms();
+        let expiries = self.read_expiries(id, &records).into_iter();
+        let (expired, valid): (Vec<_>, Vec<_>) = expiries.partition(|it| it.at_ms <= now_ms);
+        header.keeps_secrets_of = expired.iter().map(|it| it.source.clone()).collect();
+        header.grants = grants(&header.namespace, &records, &header.keeps_secrets_of);
         let sources = self.changed_sources(id);
         let lapsed = self.lapsed_read(id, &records);
-        let refusal = lapsed.map(|(source, lapse)| lapse.explain(&header.name, &source));
+        let withheld = with_changed_secrets(expired, &records, &sources);
+        let refusal = match (lapsed, withheld.first()) {
+            (Some((source, lapse)), _) => Some(lapse.explain(&header.name, &source)),
+            (None, Some(expiry)) if !self.gets_changes(&header, &records) => {
+                Some(expiry.explain(&header.name))
+            }
+            (None, _) => None,
+        };
         // The refusal takes the place of the outputs, which closes an open review.
         let cause = match &refusal {
             Some(refusal) => Cause(blake3::derive_key(CAUSE_CONTEXT, refusal.as_bytes())),
@@ -145,15 +196,30 @@ impl Api {
             return Ok(Observation::Current);
         }
         Ok(Observation::OutOfDate(Box::new(OutOfDate {
-            header,
             sources,
             refusal,
+            withheld: withheld.into_iter().map(|it| it.source).collect(),
+            expires_ms: valid.iter().map(|it| it.at_ms).min(),
             inputs: Inputs {
                 cause,
                 revisions,
                 credentials_version,
+                expired: header.keeps_secrets_of.clone(),
             },
+            header,
         })))
+    }
+
+    /// Returns whether a plan with `header` would read anything else than the reader's `records`.
+    fn gets_changes(&self, header: &v1::SubmitHeader, records: &[SourceStack]) -> bool {
+        records.iter().any(|record| {
+            let reference = format!("{}/{}", record.namespace, record.name);
+            let current = self.read(header, SourceSelector::Reference(&reference));
+            let Ok(Some(current)) = current else {
+                return true;
+            };
+            current.id != record.id || record.changes(current.outputs()).is_some()
+        })
     }
 
     /// Hashes the used outputs of the `changed` sources, as a plan with `header` would read them.
@@ -207,19 +273,21 @@ mod tests {
             ("public", known(false)),
             ("withheld", SourceOutput::Withheld),
             ("secret", known(true)),
+            ("expired", known(true)),
         ];
         let sources = sources.map(|(namespace, output)| {
             let outputs = [("value".to_owned(), output)].into();
             SourceStack::new(namespace.to_owned(), "net".to_owned(), 1, outputs)
         });
-        let grants = grants("own", &sources).into_iter();
+        let grants = grants("own", &sources, &["expired".to_owned()]).into_iter();
         assert_eq!(
             Vec::from_iter(grants.map(|it| format!("{} in {}", it.role, it.namespace()))),
             [
                 "operator in own",
                 "viewer in public",
                 "viewer in withheld",
-                "operator in secret"
+                "operator in secret",
+                "viewer in expired"
             ]
         );
     }

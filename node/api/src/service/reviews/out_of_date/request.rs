@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
+use anneal_telemetry::clock::now_ms;
 use prost::Message as _;
 use tokio::time::timeout;
 use tonic::{Code, Status};
@@ -108,10 +109,18 @@ impl Api {
             )));
         }
         let sources = Vec::from_iter(reader.sources.iter().map(qualified_name)).join(", ");
+        let mut text = format!("Use the changed outputs of {sources}");
+        if !reader.withheld.is_empty() {
+            text = format!(
+                "{text}, but keep the old sensitive outputs of namespace {}: only an operator of \
+                 both namespaces can apply the new ones",
+                reader.withheld.join(", ")
+            );
+        }
         let header = v1::SubmitHeader {
             request_id: uuid::Uuid::now_v7().to_string(),
             note: Some(v1::ChangeNote {
-                message: one_line(&format!("Use the changed outputs of {sources}")),
+                message: one_line(&text),
                 ..Default::default()
             }),
             ..reader.header.clone()
@@ -124,8 +133,13 @@ impl Api {
             ..Default::default()
         };
         let planner = cluster_identity();
+        // A plan may wait in a queue, and must not read a secret after its role has expired. The
+        // reader's inputs then differ, so the failure is not reported, and another plan follows.
+        let limit = reader.expires_ms.map_or(PLAN_TIMEOUT, |expires_ms| {
+            Duration::from_millis(expires_ms.saturating_sub(now_ms())).min(PLAN_TIMEOUT)
+        });
         let draft = timeout(
-            PLAN_TIMEOUT,
+            limit,
             Box::pin(self.draft_review(&planner, message, Turn::default())),
         )
         .await;

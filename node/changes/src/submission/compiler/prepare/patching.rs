@@ -63,7 +63,11 @@ impl Compiler {
             parameters: &request_parameters(header),
             files: &received.files,
         })?;
-        let mut options = difference::merge_options(header.options, current_stack.options.clone());
+        let mut options = difference::merge_template_options(
+            header.options,
+            current_stack.options.clone(),
+            stored,
+        );
         options.tags = difference::merge_tags(header.tags.as_ref(), options.tags)?;
         let mut difference = Difference {
             options: Some(options).filter(|options| *options != current_stack.options),
@@ -166,7 +170,11 @@ impl Compiler {
             deleting: current_stack.deleting,
             converged: stored.is_converged(current_stack.id),
         };
-        let options = difference::merge_options(header.options, current_stack.options.clone());
+        let options = difference::merge_template_options(
+            header.options,
+            current_stack.options.clone(),
+            stored,
+        );
         self.compile_and_diff(stored, &given, &before, Some(current_stack), options)
     }
 }

@@ -1,7 +1,7 @@
 //! Moves a stack's directory between hosts that share nothing but a file store and a log.
 
 mod quota;
-mod trimming;
+mod refill;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,7 @@ use super::*;
 use crate::directory::copies::{Copies, Upload};
 use crate::directory::head::Pin;
 use crate::directory::layout::Layout;
-use crate::directory::storage::PREVIEWS;
+use crate::directory::storage::{PLAN, PREVIEWS};
 
 #[derive(Default)]
 struct Memory {
@@ -75,6 +75,7 @@ struct Cluster {
     /// The outputs and the room of the next plans.
     outputs: BTreeSet<PathBuf>,
     room: Cell<Room>,
+    private_directories: BTreeMap<&'static Path, u32>,
     top: TempDir,
 }
 
@@ -97,6 +98,7 @@ impl Cluster {
             sandbox: Sandbox::default(),
             outputs: BTreeSet::new(),
             room: Cell::new(Room::UNLIMITED),
+            private_directories: BTreeMap::new(),
             top: TempDir::new().unwrap(),
         }
     }
@@ -158,6 +160,7 @@ impl Cluster {
             files: &files,
             metadata,
             directories: BTreeSet::new(),
+            private_directories: self.private_directories.clone(),
             is_destroy: false,
             sandbox: &self.sandbox,
             apply_sandbox: self.sandbox.for_applies(),
@@ -171,7 +174,13 @@ impl Cluster {
         };
         let pin = store.home.as_ref().map(|_| &pin);
         let copies = Copies::prepare(self.storage(host), upload, pin).unwrap();
-        let staged = copies.stage(has_actions, false, self.outputs.clone(), self.room.get());
+        let staged = copies.stage(
+            has_actions,
+            false,
+            self.outputs.clone(),
+            BTreeMap::new(),
+            self.room.get(),
+        );
         staged.unwrap().bundle
     }
 
@@ -235,6 +244,23 @@ fn another_host_gets_the_same_tree() {
     cluster.update("c");
     let empty = fs::metadata(cluster.path("c", "empty")).unwrap();
     assert_eq!(empty.permissions().mode() & 0o777, 0o700);
+}
+
+#[test]
+fn directories_are_as_private_as_in_the_checkout() {
+    let mut cluster = Cluster::new();
+    for mode in [0o700, 0o755, 0o750] {
+        cluster.private_directories.clear();
+        if mode != 0o755 {
+            cluster.private_directories.insert(Path::new("keys"), mode);
+        }
+        cluster.apply("a", &[("keys/id", "1")]);
+        for host in ["a", "b", &format!("new-{mode}")] {
+            cluster.update(host);
+            let found = fs::metadata(cluster.path(host, "keys")).unwrap();
+            assert_eq!(found.permissions().mode() & 0o777, mode, "{host}");
+        }
+    }
 }
 
 #[test]

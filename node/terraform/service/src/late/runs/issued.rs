@@ -6,8 +6,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anneal_issuer::{Phase, rules::RuleKey, token::Subject};
-use anneal_planner::{CLUSTER, RunPhase, RunRecord, SubmitError};
+use anneal_issuer::rules::{PlanIdentity, RuleKey};
+use anneal_issuer::{Phase, token::Subject};
+use anneal_planner::{CLUSTER, ConfigurationRequest, RunPhase, RunRecord, SubmitError};
 use anneal_provider_core::sandbox::RunCredentials;
 use anneal_provider_core::{Failure, Sandbox};
 use anneal_terraform::is_call_running;
@@ -15,6 +16,7 @@ use anneal_terraform::is_call_running;
 use super::{Current, Runs, transient};
 use crate::late::lock;
 use crate::late::tokens::{self, Owner, Terms, TokenError, Wanted};
+use crate::plan_phase;
 
 /// How soon an action that waits for tokens asks again at first.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(3);
@@ -25,12 +27,13 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_secs(60);
 type Issued = Option<Result<Arc<RunCredentials>, Failure>>;
 
 impl Runs {
-    /// Issues `plan` tokens that end with their request. Returns `None` without `rules`.
+    /// Issues tokens that end with their request. Returns `None` without `rules`.
     pub(super) fn plan_tokens(
         &self,
         sandbox: &Sandbox,
         (namespace, name): (&str, &str),
         rules: &[RuleKey],
+        phase: Phase,
         requested_by: &str,
     ) -> Result<Option<Arc<RunCredentials>>, SubmitError> {
         if rules.is_empty() {
@@ -40,7 +43,7 @@ impl Runs {
             namespace: namespace.to_owned(),
             stack: name.to_owned(),
             stack_id: self.stacks.find(namespace, name),
-            phase: Phase::Plan,
+            phase,
             requested_by: match requested_by {
                 "" => CLUSTER,
                 caller => caller,
@@ -55,7 +58,7 @@ impl Runs {
         }
     }
 
-    /// Like [`Self::plan_tokens`], with the rules that the stack's next plan would get.
+    /// Like [`Self::plan_tokens`], with the `plan` role of the stack's current rules.
     pub(super) fn read_tokens(
         &self,
         sandbox: &Sandbox,
@@ -65,7 +68,25 @@ impl Runs {
         let (namespace, name) = stack;
         let rules = self.stacks.rules(namespace);
         let rules = rules.map_err(|error| SubmitError::Internal(error.to_string()))?;
-        self.plan_tokens(sandbox, stack, &rules.keys_for(name), requested_by)
+        let keys = rules.keys_for(name);
+        self.plan_tokens(sandbox, stack, &keys, Phase::Plan, requested_by)
+    }
+
+    /// Returns the roles that `request` is planned with, and that its apply would not have.
+    pub(crate) fn plan_identities(
+        &self,
+        request: &ConfigurationRequest<'_>,
+    ) -> Result<Vec<PlanIdentity>, SubmitError> {
+        if request.rules.is_empty()
+            || request.credentials.is_some()
+            || plan_phase::of(request) == Phase::Apply
+        {
+            return Ok(Vec::new());
+        }
+        let rules = self.stacks.rules(&request.header.namespace);
+        let rules = rules.map_err(|error| SubmitError::Internal(error.to_string()))?;
+        let found = (rules.find(request.rules)).map_err(|_| SubmitError::stack_changed())?;
+        Ok(found.into_iter().filter_map(PlanIdentity::of).collect())
     }
 
     /// Without its tokens, an action waits, because other credentials may belong to another account.

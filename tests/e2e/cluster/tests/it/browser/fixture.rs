@@ -26,6 +26,7 @@ pub(crate) const GATED: &str = "resources:
 const PORT: &str = r#"resources:
   port:
     type: Anneal::Command
+    drift: heal
     properties:
       create: 'echo >> DIR/ports; touch DIR/port; echo "{\"id\": \"p$(wc -l < DIR/ports)\"}"'
       read: [test, -e, DIR/port]

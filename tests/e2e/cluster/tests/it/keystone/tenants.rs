@@ -447,6 +447,7 @@ fn member_cannot_roll_back_with_an_administrators_trust() {
         "s",
         "--to",
         "1",
+        "--yes",
         "--namespace",
         &demo.project,
     ];

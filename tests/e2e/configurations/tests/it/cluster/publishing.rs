@@ -1,5 +1,6 @@
 //! Tests `--publish-state` against an `http` backend.
 
+mod defaults;
 mod readers;
 mod recovery;
 
@@ -20,6 +21,8 @@ struct Stored {
     state: Value,
     lock: Option<Value>,
     refused_locks: usize,
+    /// If set, a read is forbidden.
+    forbids_reads: bool,
     /// If set, the response to a refused lock does not describe the holder.
     hides_holder: bool,
     /// If set, a publication cannot release its lock, except at the path `/new`.
@@ -119,6 +122,7 @@ fn answer(mut stream: TcpStream, stored: &Mutex<Stored>) -> Option<()> {
     let login = (head.iter()).find_map(|line| line.strip_prefix("authorization: Basic "));
     (stored.logins).extend(login.map(|login| (method.to_owned(), login.to_owned())));
     let (status, reply) = match (method, stored.lock.clone()) {
+        ("GET", _) if stored.forbids_reads => (403, Value::Null),
         ("GET", _) if stored.state.is_null() => (404, Value::Null),
         ("GET", _) => (200, stored.state.clone()),
         ("LOCK", Some(lock)) => {
@@ -173,11 +177,8 @@ const OPT_IN: [&str; 4] = ["apply", "--yes", "--start-empty", "--publish-state"]
 fn local_state_is_published_until_someone_else_writes() {
     let backend = Backend::start();
     let project = backend.project(&source());
-    project.write("encryption.tf", "terraform {\nencryption {}\n}\n");
-    assert!(project.fails(&OPT_IN).contains("would write plain text"));
-    project.write("encryption.tf", "");
     project.write(".terraform/environment", "dev");
-    let error = project.fails(&["plan", "--publish-state"]);
+    let error = project.fails(&OPT_IN);
     assert!(error.contains("only the workspace `default`"), "{error}");
     project.write(".terraform/environment", "default");
     backend.stored().hides_holder = true;
@@ -251,7 +252,7 @@ fn local_state_is_published_until_someone_else_writes() {
     assert_eq!(backend.summary(), json!([43, ["a", "b"], 3]));
 
     // A later opt-in overwrites exactly the imported state, whatever the stack has deleted since.
-    project.ok(&["apply", "--yes", "--import-state"]);
+    project.ok(&["apply", "--yes", "--import-state", "--publish-state=false"]);
     project.write("b.tf", "");
     project.ok(&["apply", "--yes"]);
     backend.stored().state["serial"] = 44.into();
@@ -265,12 +266,6 @@ fn local_state_is_published_until_someone_else_writes() {
             .ok(&["destroy", "--yes"])
             .out
             .contains("publishing ends")
-    );
-    assert!(
-        project
-            .ok(&["plan"])
-            .out
-            .contains("does not publish its state")
     );
 
     // A write between the commit and the lock stops the change before its first action.
@@ -286,7 +281,7 @@ fn local_state_is_published_until_someone_else_writes() {
 fn published_state_is_imported_only_after_its_stack_was_abandoned() {
     let backend = Backend::start();
     let project = backend.project("resource \"terraform_data\" \"a\" {}\n");
-    let import = ["apply", "--yes", "--import-state"];
+    let import = ["apply", "--yes", "--import-state", "--publish-state=false"];
     let abandon = ["stack", "abandon", ROOT, "--wait"];
     project.ok(&OPT_IN);
     let error = backend.project("").fails(&import);
@@ -495,7 +490,7 @@ fn migration_takes_publishing_to_the_new_backend_or_ends_it() {
     let (old, new) = (Backend::start(), Backend::start());
     let project = old.project(&source()).served();
     project.ok(&["tofu", "init"]);
-    project.ok(&["tofu", "apply", "-auto-approve", "-publish-state"]);
+    project.ok(&["tofu", "apply", "-auto-approve"]);
     let settings = project.read("backend.tf");
     project.write("backend.tf", &settings.replace(&old.url, &new.url));
     project.ok(&["tofu", "init", "-force-copy"]);

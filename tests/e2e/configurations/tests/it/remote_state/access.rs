@@ -55,6 +55,10 @@ fn apply_net(project: &Project) {
 /// Creates an API token by running `anneal token create` with the arguments `grants`. Returns a CLI
 /// runner that authenticates with that token.
 pub(crate) fn with_token(project: &Project, grants: &str) -> Anneal {
+    if grants.starts_with("--role operator --namespace default") {
+        // Without a policy, the token could not read a backend.
+        project.ok(&["namespace", "set", "default"]);
+    }
     let command = format!("token create {grants}");
     let token = project.ok(&Vec::from_iter(command.split(' '))).out;
     let mut variables = project.variables();

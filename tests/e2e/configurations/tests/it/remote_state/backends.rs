@@ -129,7 +129,7 @@ fn reader_follows_a_state_from_terraform_to_its_stack() {
     project.ok(&words("plan --out ../saved"));
     project.write("../net/main.tf", &backend.source(NET));
     project.ok(&words(
-        "apply ../net --yes --namespace shared --import-state --accept-changes",
+        "apply ../net --yes --namespace shared --import-state --accept-changes --publish-state=false",
     ));
     project.ok(&words("apply ../net --yes --namespace shared"));
     assert_contains(&apply_saved(), "has changed");
@@ -193,12 +193,14 @@ fn new_stack_starts_from_the_backend() {
     );
     assert_contains(&backend.last_request(), "Basic dTpw");
     assert_contains(&project.fails(&words("apply --yes")), "--import-state");
-    project.ok(&words("tofu apply -auto-approve"));
+    project.ok(&words("tofu apply -auto-approve -publish-state=false"));
     // Another directory of the same name is a new unit, but an edited address may be a mistake.
     let elsewhere = backend.source(&NET.replace("@URL@", "@URL@2"));
     project.write("../other/app/main.tf", &elsewhere);
     project.ok(&words("tofu -chdir=../other/app init"));
-    project.ok(&words("tofu -chdir=../other/app apply -auto-approve"));
+    project.ok(&words(
+        "tofu -chdir=../other/app apply -auto-approve -publish-state=false",
+    ));
     project.edit("/net", "/net3");
     let warning = project.ok(&words("tofu plan")).err;
     assert_contains(&warning, "--stack app --move-identity");
@@ -208,7 +210,7 @@ fn new_stack_starts_from_the_backend() {
     backend.write(1, "moved");
     assert_contains(&project.fails(&words("tofu plan")), "pass -import-state");
     backend.contents.lock().unwrap().is_locked = true;
-    let import = words("tofu apply -auto-approve -import-state");
+    let import = words("tofu apply -auto-approve -import-state -publish-state=false");
     assert_contains(&project.fails(&import), "locked by ann");
     backend.contents.lock().unwrap().is_locked = false;
     project.ok(&words("tofu plan -import-state -out=../saved"));

@@ -57,7 +57,7 @@ fn reader_follows_the_source_only_when_applied_and_never_deletes_it() {
     assert_eq!(stack["out_of_date"], Value::Null);
     assert_eq!(stack["outputs"]["got"], "second");
 
-    project.ok(&["stack", "rollback", "web", "--to", "1", "--wait"]);
+    project.ok(&["stack", "rollback", "web", "--to", "1", "--yes", "--wait"]);
     let stack = show(&project, "web");
     assert_eq!(stack["out_of_date"], net_was("changed", &["address"]));
     assert_eq!(stack["outputs"], outputs);

@@ -3,6 +3,7 @@
 
 use std::fs;
 
+use anneal_statemachine::level::Feature;
 use anneal_test_harness::Anneal;
 
 use super::{ObjectDirectory, Recording, ok, refused, source, wait_for};
@@ -10,7 +11,7 @@ use super::{ObjectDirectory, Recording, ok, refused, source, wait_for};
 pub(super) fn finish(recording: &mut Recording, objects: &ObjectDirectory) {
     let before = objects.names();
     let anneal = recording.start_in_sources();
-    assert_settings_apply(&anneal);
+    assert_settings_apply(&anneal, recording.level);
     assert_eq!(objects.names(), before, "paused and held actions must wait");
     use_permits(&anneal, objects);
     approve_held_actions(&anneal, objects, recording.level);
@@ -24,8 +25,14 @@ pub(super) fn finish(recording: &mut Recording, objects: &ObjectDirectory) {
     recording.stop();
 }
 
-fn assert_settings_apply(anneal: &Anneal) {
-    assert_eq!(ok(anneal, "cluster settings").out, "heat-drift: heal\n");
+fn assert_settings_apply(anneal: &Anneal, level: u32) {
+    // Earlier levels stored a chosen `heal` like the default, so the safer policy applies.
+    let expected = if level < Feature::ChosenRecreation.since() {
+        "heat-drift: repair\n"
+    } else {
+        "heat-drift: heal\n"
+    };
+    assert_eq!(ok(anneal, "cluster settings").out, expected);
     let text = "x".repeat(2 << 20);
     let large = format!("heat_template_version: 2021-04-16\ndescription: {text}\n");
     fs::write(source("large.yaml"), large).expect("the sources are writable");

@@ -131,6 +131,10 @@ fn assert_pending_review_keeps_its_key(anneal: &Anneal, objects: &ObjectDirector
     };
     assert_eq!(count_replaced(), 1);
     let request = "plan pending --request-review --review-key pr-2";
+    // The recorded token is limited to a namespace without a policy. A token of the same name has
+    // the same identity, whereas a new policy would make the recorded review stale.
+    let token = ok(anneal, "token create author --role operator").out;
+    fs::write(source("author.token"), token).expect("a token file");
     ok(anneal, &format!("{request} --token-file ../author.token"));
     assert_eq!(count_replaced(), 2);
 
@@ -156,10 +160,8 @@ pub(super) fn restore_backup(recording: &mut Recording, objects: &ObjectDirector
     fs::remove_dir_all(recording.home.join("data")).expect("the data directory");
     let offline = Anneal::in_dir(&recording.home).with_variables(recording.variables.clone());
     let restore = "cluster restore backup --data-dir data --keep-tokens";
-    ok(
-        &offline,
-        &format!("{restore} --encryption-key-file root/key"),
-    );
+    // The key comes from ANNEAL_ENCRYPTION_KEY_FILE.
+    ok(&offline, restore);
     let anneal = recording.start_in_sources();
     ok(&anneal, "cluster resume --yes");
 

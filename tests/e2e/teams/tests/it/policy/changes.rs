@@ -27,13 +27,16 @@ fn served() -> Project {
 }
 
 #[test]
-fn token_for_a_namespace_without_a_policy_causes_a_warning() {
+fn new_token_explains_a_missing_policy() {
     let project = served();
-    let warns = |flags: &str| run(&project, &format!("token create {flags}")).contains("warning");
-    assert!(warns("--role operator --namespace web"));
+    let create = |flags: &str| run(&project, &format!("token create {flags}"));
+    let team = "--role operator --namespace web";
+    assert_contains(&create(team), "anneal namespace set web");
+    assert_contains(&create("--role operator"), "warning");
     run(&project, "namespace set web --preset restricted");
-    assert!(warns("--role operator --namespace wbe") && warns("--role operator"));
-    assert!(!warns("--role operator --namespace web") && !warns("--role viewer"));
+    for flags in [team, "--role viewer"] {
+        assert!(!create(flags).contains("no policy"), "{flags}");
+    }
 }
 
 #[test]
@@ -87,16 +90,16 @@ fn no_kind_of_change_brings_a_forbidden_type_back() {
     for line in [
         "up app -f file.yaml",
         "stack patch app -f patch.yaml",
-        "stack rollback app --to 1",
+        "stack rollback app --to 1 --yes",
         "stack rollback app --to 1 --preview",
         "stack adopt copy -f export.json",
-        &format!("stack snapshot restore app {snapshot}"),
+        &format!("stack snapshot restore app {snapshot} --yes"),
     ] {
         assert_forbidden(&project, line, "types");
     }
     assert!(!project.path("../page").exists());
     run(&project, "namespace set default --allow-type Anneal::File");
-    run(&project, "stack rollback app --to 1 --wait");
+    run(&project, "stack rollback app --to 1 --yes --wait");
     assert_eq!(project.read("../page"), "a");
 }
 

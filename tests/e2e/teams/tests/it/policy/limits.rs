@@ -205,10 +205,10 @@ fn default_policy_restricts_every_namespace_without_its_own() {
     let command = "resources: {c: {type: 'Anneal::Command', properties: {create: 'true'}}}";
     project.write("../job.yaml", &template(command));
     let create_token = "token create team --role operator --namespace web";
-    assert_contains(&run(&project, create_token), "which is often root");
+    assert_contains(&run(&project, create_token), "web has no policy");
 
     run(&project, "namespace set --default --preset restricted");
-    assert!(!run(&project, &create_token.replace("team", "other")).contains("warning"));
+    assert!(!run(&project, &create_token.replace("team", "other")).contains("no policy"));
     assert_forbidden(&project, "up ../job.yaml --namespace web", "types");
     assert_eq!(query(&project, "namespace show web")["uses_default"], true);
     // A namespace's own policy starts as a copy of the default policy.

@@ -38,10 +38,13 @@ async fn unreviewed_changes_are_rejected_with_the_command_to_run() {
             ("destroy web --yes", "--destroy --request-review"),
             ("stack delete web", "--destroy --request-review"),
             ("stack abandon web", "deletion_policy: retain"),
-            ("stack rollback web --to 1", "review rollback web --to 1"),
+            (
+                "stack rollback web --to 1 --yes",
+                "review rollback web --to 1",
+            ),
             ("stack cancel web --rollback", "review rollback web"),
             (
-                &format!("stack snapshot restore web {snapshot}"),
+                &format!("stack snapshot restore web {snapshot} --yes"),
                 "review rollback web",
             ),
             ("resource mark web data", "--replace data"),
@@ -123,6 +126,7 @@ const PORT: &str = r#"heat_template_version: 2021-04-16
 resources:
   port:
     type: Anneal::Command
+    drift: heal
     properties:
       create: 'echo >> DIR/ports; touch DIR/port; echo "{\"id\": \"p$(wc -l < DIR/ports)\"}"'
       read: [test, -e, DIR/port]

@@ -34,7 +34,7 @@ fn start(members: usize, network: &str) -> Team {
     team.write("network/main.tf", network);
     team.write("app/main.tf", APP);
     team.write("dns.yaml", DNS);
-    team.admin.ok("namespace unset default");
+    team.admin.ok("namespace set default --host-access allow");
     team.ann.ok("apply network --yes");
     team.ann.ok("apply app --yes");
     team

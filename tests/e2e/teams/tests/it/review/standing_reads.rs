@@ -90,7 +90,7 @@ fn revocation_ends_the_read_until_a_user_with_access_applies() {
 }
 
 #[test]
-fn expiry_does_not_end_the_read_but_a_later_revocation_does() {
+fn expiry_stops_new_secrets_and_a_later_revocation_stops_public_outputs() {
     let team = start(1);
     let options = "job --role operator --namespace default --namespace shop --expires 8s";
     let (job, id) = token(&team, options);
@@ -99,10 +99,27 @@ fn expiry_does_not_end_the_read_but_a_later_revocation_does() {
         let error = job.anneal.run(&words("whoami")).err;
         error.contains("expired").then_some(()).ok_or(error)
     });
-    set_outputs(&team, "two", "first-password");
+    set_outputs(&team, "one", "second-password");
+    let problem = wait_for(&team, "review_problem");
+    assert!(
+        problem.contains("token job, which granted that access, has expired"),
+        "{problem}"
+    );
+
+    set_outputs(&team, "two", "second-password");
+    let review = wait_for(&team, "open_review");
+    let plan = team
+        .ann
+        .ok(&format!("review show {review} -o terraform-json"));
+    assert!(plan.contains(r#""two""#), "{plan}");
+    assert!(!plan.contains("second-password"), "{plan}");
+    team.approve_and_apply(&review);
+    assert!(wait_for(&team, "review_problem").contains("has expired"));
+
+    set_outputs(&team, "three", "second-password");
     wait_for(&team, "open_review");
     team.admin.ok(&format!("token revoke {id}"));
-    wait_for(&team, "review_problem");
+    assert!(wait_for(&team, "review_problem").contains("was revoked"));
 }
 
 #[test]

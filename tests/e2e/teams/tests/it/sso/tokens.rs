@@ -15,6 +15,9 @@ roles = ['viewer']
 [[issuer.rule]]
 claims = { '/job/ref' = ['main', 'release-*'], protected = 'true' }
 roles = ['planner/web']
+[[issuer.rule]]
+claims = { groups = 'platform' }
+roles = ['operator']
 ";
 
 #[tokio::test(flavor = "multi_thread")]
@@ -25,10 +28,9 @@ async fn every_entry_point_accepts_only_valid_tokens_with_a_matching_rule() {
         false,
         &(corp.config("corp") + &ci.config("ci") + MORE_RULES),
     );
-    eventually("the warning about `operator/web`", TEST_TIMEOUT, || {
+    eventually("the warning about `operator`", TEST_TIMEOUT, || {
         let log = fixture.cluster.members[0].log();
-        let is_warning =
-            |line: &str| line.contains("without a policy") && line.contains("operator/web");
+        let is_warning = |line: &str| line.contains("operator role in the whole cluster");
         log.lines().any(is_warning).then_some(()).ok_or(log)
     });
     let corp_url = corp.state().url.clone();

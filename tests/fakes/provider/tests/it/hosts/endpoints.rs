@@ -75,7 +75,7 @@ fn new_endpoint_needs_an_import_or_a_replacement() {
     anneal.ok(&[APPLY, &other, &partial, &["--replace", "two"]].concat());
     assert_eq!(ids(&fixture, "old"), [""; 0]);
     assert_eq!(ids(&fixture, "other").len(), 2);
-    let rollback = ["stack", "rollback", "stack", "--to", "1"];
+    let rollback = ["stack", "rollback", "stack", "--to", "1", "--yes"];
     assert_refused(&fixture, &[&rollback], "changes `endpoint`");
 }
 

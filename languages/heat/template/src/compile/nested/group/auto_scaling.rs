@@ -130,17 +130,12 @@ struct Size {
     /// The size that `desired_capacity` or a scaling policy requested last.
     requested: usize,
     members: usize,
-    ignores_zero: bool,
 }
 
 impl Size {
     /// Computes the group's size from its properties and stored `state`. `state` is empty if the
     /// group is being created or replaced.
-    fn of(
-        given: &GroupProperties<'_>,
-        state: &StoredGroupState<'_>,
-        is_heat: bool,
-    ) -> GroupResult<Self> {
+    fn of(given: &GroupProperties<'_>, state: &StoredGroupState<'_>) -> GroupResult<Self> {
         let (min, max) = (given.size("min_size")?, given.size("max_size")?);
         let (min, max) = (min.unwrap_or(0), max.unwrap_or(usize::MAX));
         if min > max {
@@ -159,13 +154,7 @@ impl Size {
         }
         let present = state.number("size").unwrap_or(0) as usize;
         let is_changed = desired.is_some_and(|it| Some(it as u64) != state.number("wanted"));
-        // Heat treats a `desired_capacity` of 0 as unset.
-        let ignores_zero = is_heat && is_changed && desired == Some(0) && present.min(max) > 0;
-        let requested = if ignores_zero {
-            present
-        } else {
-            requested_size(state, desired).unwrap_or(min)
-        };
+        let requested = requested_size(state, desired).unwrap_or(min);
         // Unless a new size was requested, keep at least the current number of members. As in Heat,
         // raising `min_size` and then lowering it again therefore leaves the added members in
         // place.
@@ -180,7 +169,6 @@ impl Size {
             desired,
             requested,
             members: members.clamp(min, max),
-            ignores_zero,
         })
     }
 }
@@ -196,8 +184,7 @@ pub(super) fn members(
     let state = StoredGroupState(before.state);
     let continued = before.state.filter(|_| !is_replaced);
     let has_heat_form = names::has_heat_form(before);
-    let is_heat = has_heat_form || before.deployed.is_some_and(|stack| stack.uses_heat_form());
-    let size = Size::of(given, &StoredGroupState(continued), is_heat)?;
+    let size = Size::of(given, &StoredGroupState(continued))?;
     let member = given.resource("resource")?;
     check_count("min_size", size.members, before)?;
     let mut updates = update_policy(given, has_heat_form, continued.is_some())?;
@@ -255,7 +242,6 @@ pub(super) fn members(
         selectors: named.selectors,
         definition_digest: Some(digest(&member)),
         members: MemberList::uniform(named.names, member, ""),
-        ignores_zero_capacity: size.ignores_zero,
         state: now,
         batches,
         ..Members::default()

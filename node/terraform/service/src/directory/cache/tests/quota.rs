@@ -23,10 +23,15 @@ fn with_quota(left: u64) -> Cluster {
 }
 
 fn returned(cluster: &Cluster) -> v1::GeneratedFilesReply {
+    returned_at(cluster, "kubeconfig")
+}
+
+fn returned_at(cluster: &Cluster, filename: &str) -> v1::GeneratedFilesReply {
+    let attributes = json!({"filename": filename, "file_permission": "0644"});
     let stack = StoredStack {
         instances: vec![StoredInstance {
             type_name: "local_file".to_owned(),
-            attributes: serde_json::from_value(json!({"filename": "kubeconfig"})).unwrap(),
+            attributes: serde_json::from_value(attributes).unwrap(),
             ..StoredInstance::default()
         }],
         ..StoredStack::default()
@@ -71,4 +76,18 @@ fn output_with_a_token_is_neither_stored_nor_returned() {
 
     cluster.generate("a", "kubeconfig", "tokenFile: token");
     assert_eq!(returned(&cluster).files[0].data, "tokenFile: token");
+}
+
+#[test]
+fn output_returns_with_the_modes_that_it_has_on_the_member() {
+    let cluster = Cluster::new();
+    cluster.apply("a", &UPLOAD);
+    let (directory, file) = (cluster.path("a", "out"), cluster.path("a", "out/key"));
+    fs::create_dir(&directory).unwrap();
+    fs::write(&file, "").unwrap();
+    fs::set_permissions(directory, Permissions::from_mode(0o750)).unwrap();
+    fs::set_permissions(file, Permissions::from_mode(0o600)).unwrap();
+    cluster.capture("a", u64::MAX);
+    let file = &returned_at(&cluster, "out/key").files[0];
+    assert_eq!((file.mode, file.directory_mode), (0o600, 0o750));
 }

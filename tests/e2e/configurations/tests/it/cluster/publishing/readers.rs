@@ -56,7 +56,7 @@ fn published_state_is_read_only_until_its_stack_changes_without_publishing() {
     project.ok(&abandon);
     assert_reads(&project, "v1");
 
-    project.ok(&["apply", "--yes", "--import-state", "--publish-state"]);
+    project.ok(&["apply", "--yes", "--import-state"]);
     assert_reads(&project, "v1");
     project.edit("v1", "v2");
     project.ok(&["apply", "--yes", "--publish-state=false"]);

@@ -76,16 +76,12 @@ fn only_heat_groups_update_one_member_at_a_time_by_default() {
 }
 
 #[test]
-fn desired_capacity_of_zero_empties_a_group_only_without_the_heat_api() {
+fn desired_capacity_of_zero_empties_a_group() {
     let zero = json!({ "desired_capacity": 0 });
-    assert_eq!(names(&CLI.change(&zero)), "");
-    for (creator, updater) in [(&HEAT, &HEAT), (&HEAT, &CLI), (&CLI, &HEAT)] {
-        let kept = updater.submit(&zero, Some(&creator.submit(&json!({}), None)));
-        assert_eq!(
-            (&*names(&kept), kept.ignores_zero_capacity),
-            ("0 1 2", true)
-        );
-        assert_eq!(CLI.submit(&zero, Some(&kept)).state, kept.state);
+    for (creator, updater) in [(&CLI, &CLI), (&HEAT, &HEAT), (&HEAT, &CLI), (&CLI, &HEAT)] {
+        let emptied = updater.submit(&zero, Some(&creator.submit(&json!({}), None)));
+        assert_eq!(names(&emptied), "");
+        assert_eq!(names(&updater.submit(&zero, Some(&emptied))), "");
     }
 }
 

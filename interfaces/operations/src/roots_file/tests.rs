@@ -126,6 +126,11 @@ fn mistakes_are_refused_with_their_line() {
             "3: \"/a\" in `var-files` must be relative",
         ),
         (
+            entry("stack = '{env}'"),
+            "3: \"{env}\" in `stack` has another",
+        ),
+        (entry("stack = 'a/b'"), "3: \"a/b\" in `stack` is not valid"),
+        (
             entry("namespace = 'a/b'"),
             "3: \"a/b\" in `namespace` is not valid",
         ),
@@ -150,4 +155,19 @@ fn entries_conflict_only_for_a_root_that_both_match() {
     let error = file.settings(Path::new("infra/db"), "prod").unwrap_err();
     let expected = "roots.toml:5: `var-files` contradicts the entry at roots.toml:2";
     assert!(error.to_string().contains(expected), "{error}");
+}
+
+#[test]
+fn stack_name_is_expanded_for_each_root() {
+    let file = parsed("roots = [{path = 'prod/*', stack = '{directory}-{workspace}'}]").unwrap();
+    let stack = |parent: &str, directory: &str| {
+        file.stack(&Path::new(parent).join(directory), directory, "eu")
+    };
+    assert_eq!(stack("infra/prod", "db").unwrap().as_deref(), Some("db-eu"));
+    assert_eq!(stack("infra/test", "db").unwrap(), None);
+    let error = stack("infra/prod", "my db").unwrap_err().to_string();
+    assert!(
+        error.contains("roots.toml:1: `stack` is not valid"),
+        "{error}"
+    );
 }

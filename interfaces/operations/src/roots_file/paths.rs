@@ -1,4 +1,4 @@
-//! Converts between the forms of a path. Discovery works with paths from the repository's top.
+//! Converts between the forms of a path. Roots are named by their paths from the repository's top.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,16 +8,16 @@ use anneal_tf_workdir::identity::Repository;
 
 use crate::context::Context;
 
-pub(super) struct Paths {
-    pub(super) repository: Repository,
+pub(crate) struct Paths {
+    pub(crate) repository: Repository,
     /// The directory below which the roots are.
-    pub(super) scope: PathBuf,
+    pub(crate) scope: PathBuf,
     /// Canonical.
     working_directory: PathBuf,
 }
 
 impl Paths {
-    pub(super) fn new(ctx: &Context<'_>, directory: &Path) -> Outcome<Self> {
+    pub(crate) fn new(ctx: &Context<'_>, directory: &Path) -> Outcome<Self> {
         let directory = if directory.as_os_str().is_empty() {
             Path::new(".")
         } else {
@@ -38,12 +38,12 @@ impl Paths {
         })
     }
 
-    pub(super) fn absolute(&self, path: &Path) -> PathBuf {
+    pub(crate) fn absolute(&self, path: &Path) -> PathBuf {
         PathBuf::from_iter(self.repository.top.iter().chain(path))
     }
 
     /// Returns `path` as a report names it.
-    pub(super) fn shown(&self, path: &Path) -> String {
+    pub(crate) fn shown(&self, path: &Path) -> String {
         let path = relative(&self.working_directory, &self.absolute(path));
         if path.as_os_str().is_empty() {
             return ".".to_owned();
@@ -52,7 +52,7 @@ impl Paths {
     }
 
     /// Returns `path` as a message names it.
-    pub(super) fn printable(&self, path: &Path) -> String {
+    pub(crate) fn printable(&self, path: &Path) -> String {
         anneal_tf_syntax::printable(&self.shown(path))
     }
 }

@@ -8,10 +8,10 @@ use anneal_report::exit::{Failure, Outcome};
 use anneal_tf_modules::backend::normalized;
 use toml_edit::{Document, Item, Key, TableLike, Value};
 
-use super::{Entry, Pattern, RootsFile, WORKSPACE};
+use super::{DIRECTORY, Entry, Pattern, RootsFile, WORKSPACE};
 
 const FILE_KEYS: [&str; 2] = ["exclude", "roots"];
-const ENTRY_KEYS: [&str; 4] = ["path", "workspaces", "var-files", "namespace"];
+const ENTRY_KEYS: [&str; 5] = ["path", "workspaces", "var-files", "namespace", "stack"];
 const WILDCARDS: [char; 3] = ['*', '?', '['];
 
 /// A range of bytes in the file.
@@ -83,6 +83,7 @@ impl Parser<'_> {
             workspaces: workspaces.unwrap_or_default(),
             variable_files: self.list(table, "var-files", |text, _| variable_file(text))?,
             namespace: self.string(table, "namespace", |text, _| namespace(text))?,
+            stack: self.string(table, "stack", |text, _| stack(text))?,
         })
     }
 
@@ -197,5 +198,17 @@ fn variable_file(text: &str) -> Result<String, String> {
 
 fn namespace(text: &str) -> Result<String, String> {
     anneal_request::check_namespace(text).map_err(|error| format!("is not valid: {error}"))?;
+    Ok(text.to_owned())
+}
+
+fn stack(text: &str) -> Result<String, String> {
+    let example = text.replace(WORKSPACE, "a").replace(DIRECTORY, "a");
+    if example.contains(['{', '}']) {
+        return Err(format!(
+            "has another placeholder than {DIRECTORY} and {WORKSPACE}"
+        ));
+    }
+    anneal_request::check_name("stack name", &example)
+        .map_err(|error| format!("is not valid: {error}"))?;
     Ok(text.to_owned())
 }

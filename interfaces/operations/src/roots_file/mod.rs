@@ -1,8 +1,9 @@
-//! `anneal-roots.toml`, which adds and excludes roots, and gives them their inputs.
+//! `anneal-roots.toml`, which adds and excludes roots, and gives them their inputs and names.
 //!
 //! A pull request can edit the file, so the file must not reach outside its repository.
 
 mod parse;
+mod paths;
 #[cfg(test)]
 mod tests;
 
@@ -12,20 +13,24 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use anneal_report::exit::{Failure, Outcome};
+use anneal_tf_workdir::identity::StackIdentity;
 use glob::MatchOptions;
 
-use super::paths::Paths;
+pub(crate) use self::paths::Paths;
+use crate::context::Context;
 
-pub(super) const FILE_NAME: &str = "anneal-roots.toml";
+pub(crate) const FILE_NAME: &str = "anneal-roots.toml";
 
 /// Maximum size of the file, in bytes. Enough for an entry for each of 2,000 roots.
 const MAX_BYTES: u64 = 256 << 10;
 
-/// Stands for the workspace in the name of a variable file.
+/// Stands for the workspace in the name of a variable file or of a stack.
 const WORKSPACE: &str = "{workspace}";
+/// Stands for the last part of the root's path in the name of a stack.
+const DIRECTORY: &str = "{directory}";
 
 #[derive(Debug, Default)]
-pub(super) struct RootsFile {
+pub(crate) struct RootsFile {
     /// The file's path, for messages.
     name: String,
     /// The file's directory, relative to the repository's top like all paths here.
@@ -51,25 +56,40 @@ struct Entry {
     workspaces: Vec<String>,
     variable_files: Option<Vec<String>>,
     namespace: Option<String>,
+    /// The name of a new stack, with its placeholders.
+    stack: Option<String>,
 }
 
 /// The file's settings for a directory in one workspace.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Settings {
-    pub(super) variable_files: Option<Setting<Vec<String>>>,
-    pub(super) namespace: Option<Setting<String>>,
+pub(crate) struct Settings {
+    pub(crate) variable_files: Option<Setting<Vec<String>>>,
+    pub(crate) namespace: Option<Setting<String>>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Setting<T> {
-    pub(super) value: T,
+pub(crate) struct Setting<T> {
+    pub(crate) value: T,
     /// `FILE:LINE`.
-    pub(super) origin: String,
+    pub(crate) origin: String,
+}
+
+/// Gives `identity` the name that the file declares for a new stack of its root, if any. Every
+/// command that can create a stack calls this, so the name does not depend on which comes first.
+pub(crate) fn name_new_stack(ctx: &Context<'_>, identity: &mut StackIdentity) -> Outcome {
+    let (directory, workspace) = identity.root();
+    let paths = Paths::new(ctx, directory)?;
+    let file = RootsFile::find(&paths)?;
+    let name = directory.file_name().unwrap_or_default().to_string_lossy();
+    if let Some(stack) = file.stack(&paths.scope, &name, workspace)? {
+        identity.set_name(stack);
+    }
+    Ok(())
 }
 
 impl RootsFile {
     /// Reads the nearest file, from the given directory up to the repository's top.
-    pub(super) fn find(paths: &Paths) -> Outcome<Self> {
+    pub(crate) fn find(paths: &Paths) -> Outcome<Self> {
         for base in paths.scope.ancestors() {
             let path = base.join(FILE_NAME);
             let name = paths.printable(&path);
@@ -83,13 +103,13 @@ impl RootsFile {
     }
 
     /// Returns whether `path` or one of its parents is excluded.
-    pub(super) fn excludes(&self, path: &Path) -> bool {
+    pub(crate) fn excludes(&self, path: &Path) -> bool {
         let is_named = |path| self.exclude.iter().any(|it| self.matches(it, path));
         path.ancestors().any(is_named)
     }
 
     /// Returns the namespaces of the entries that can match at or below `scope`.
-    pub(super) fn namespaces(&self, scope: &Path) -> BTreeSet<&str> {
+    pub(crate) fn namespaces(&self, scope: &Path) -> BTreeSet<&str> {
         let entries = self.entries.iter().filter(|entry| {
             let start = self.base.join(&entry.path.start);
             start.starts_with(scope) || scope.starts_with(start)
@@ -98,7 +118,7 @@ impl RootsFile {
     }
 
     /// Returns the workspaces that the entries for `path` list, or `None` without such an entry.
-    pub(super) fn workspaces(&self, path: &Path) -> Option<BTreeSet<&str>> {
+    pub(crate) fn workspaces(&self, path: &Path) -> Option<BTreeSet<&str>> {
         let mut entries = self.entries_of(path).peekable();
         entries.peek()?;
         let workspaces = entries.flat_map(|entry| &entry.workspaces);
@@ -106,12 +126,9 @@ impl RootsFile {
     }
 
     /// Combines the entries for `path` and `workspace`. Fails if two of them disagree.
-    pub(super) fn settings(&self, path: &Path, workspace: &str) -> Outcome<Settings> {
+    pub(crate) fn settings(&self, path: &Path, workspace: &str) -> Outcome<Settings> {
         let mut settings = Settings::default();
-        for entry in self.entries_of(path) {
-            if !entry.workspaces.is_empty() && !entry.workspaces.iter().any(|it| it == workspace) {
-                continue;
-            }
+        for entry in self.entries_in(path, workspace) {
             let origin = self.origin(entry.path.line);
             let expand = |file: &String| file.replace(WORKSPACE, workspace);
             let files = (entry.variable_files.as_ref()).map(|it| it.iter().map(expand).collect());
@@ -122,9 +139,29 @@ impl RootsFile {
         Ok(settings)
     }
 
+    /// Returns the name for a new stack of the root in `path`, whose last part is `directory`.
+    fn stack(&self, path: &Path, directory: &str, workspace: &str) -> Outcome<Option<String>> {
+        let mut stack = None;
+        for entry in self.entries_in(path, workspace) {
+            let expand = |name: &String| {
+                name.replace(WORKSPACE, workspace)
+                    .replace(DIRECTORY, directory)
+            };
+            let name = entry.stack.as_ref().map(expand);
+            merge(&mut stack, name, &self.origin(entry.path.line), "stack")?;
+        }
+        let Some(Setting { value, origin }) = stack else {
+            return Ok(None);
+        };
+        anneal_request::check_name("stack name", &value).map_err(|error| {
+            Failure::new(format!("{origin}: `stack` is not valid here: {error}"))
+        })?;
+        Ok(Some(value))
+    }
+
     /// Returns a warning for each pattern within `scope` that matches nothing. An entry must match
     /// one of the `modules`, and an exclusion one of the `excluded` directories.
-    pub(super) fn unmatched(
+    pub(crate) fn unmatched(
         &self,
         scope: &Path,
         modules: &[PathBuf],
@@ -153,6 +190,12 @@ impl RootsFile {
 
     fn entries_of(&self, path: &Path) -> impl Iterator<Item = &Entry> {
         (self.entries.iter()).filter(move |entry| self.matches(&entry.path, path))
+    }
+
+    fn entries_in(&self, path: &Path, workspace: &str) -> impl Iterator<Item = &Entry> {
+        self.entries_of(path).filter(move |entry| {
+            entry.workspaces.is_empty() || entry.workspaces.iter().any(|it| it == workspace)
+        })
     }
 
     fn matches(&self, pattern: &Pattern, path: &Path) -> bool {

@@ -1,0 +1,70 @@
+//! Notices the stacks that a clone's roots had before its Git remote changed.
+//!
+//! The identity of a root without a remote backend includes the remote's address, so such a root
+//! selects no stack after its repository is renamed. The same path in another repository proves
+//! nothing. The commit that the stack applied last does, if the clone has that commit.
+
+use std::path::Path;
+
+use anneal_client::conflict::{Conflict, ConflictCode};
+use anneal_client::v1;
+use anneal_tf_syntax::printable;
+use anneal_tf_workdir::checkout::shared_commits;
+
+use crate::context::Context;
+
+/// Number of digits of a commit in messages.
+const SHOWN_DIGITS: usize = 12;
+
+/// Returns those of the `lookalikes` that were applied from the history of the checkout that contains
+/// `directory`. Warns if a shallow clone cannot tell.
+pub(crate) fn prove<'a>(
+    ctx: &Context<'_>,
+    directory: &Path,
+    mut lookalikes: Vec<&'a v1::Stack>,
+) -> Vec<&'a v1::Stack> {
+    lookalikes.retain(|stack| !stack.commit.is_empty());
+    if lookalikes.is_empty() {
+        return lookalikes;
+    }
+    let commits = Vec::from_iter(lookalikes.iter().map(|stack| stack.commit.as_str()));
+    let shared = shared_commits(ctx.environment, directory, &commits);
+    let (proved, others): (Vec<&v1::Stack>, Vec<&v1::Stack>) = lookalikes
+        .into_iter()
+        .partition(|stack| shared.commits.contains(&stack.commit));
+    if let Some(first) = others.first()
+        && shared.is_shallow
+    {
+        ctx.warn(&format!(
+            "cannot tell whether stack {} belongs to this repository, because the clone is \
+             shallow; the stack was applied from {}, with another Git remote\n  if this repository \
+             was renamed or moved, run `git fetch --unshallow` before you apply",
+            first.name,
+            printable(&first.directory)
+        ));
+    }
+    proved
+}
+
+/// Describes a root that has no stack, although `stack` was applied from that root.
+pub(crate) fn conflict(ctx: &Context<'_>, stack: &v1::Stack) -> Conflict {
+    let name = &stack.name;
+    let digits = stack.commit.chars().filter(char::is_ascii_hexdigit);
+    let commit = String::from_iter(digits.take(SHOWN_DIGITS));
+    let (program, dashes) = match ctx.compatible {
+        Some(mode) => (mode.program, "-"),
+        None => ("anneal", "--"),
+    };
+    Conflict::new(
+        ConflictCode::RemoteChanged,
+        format!(
+            "stack {name} was applied from this directory at commit {commit}, but with another Git \
+             remote, so a new stack would create its objects again"
+        ),
+        format!(
+            "if the repository was renamed or moved, run in the directory: {program} apply \
+             {dashes}stack {name} {dashes}move-identity\n  if this is a fork with objects of its \
+             own, pass {dashes}stack with another name"
+        ),
+    )
+}

@@ -1,0 +1,254 @@
+"""What a step's failure or a cancellation may cause: no false success, no blind repeat, and no harm to other steps."""
+
+import asyncio
+import contextlib
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+from support import TIMEOUT_SECONDS, Sandbox, wait_until
+
+import anneal
+import anneal.testing
+from anneal.testing import Member
+
+JOURNAL: list[Any] = []
+HOUR = 3600
+
+
+@pytest.fixture(scope="module")
+def shared_member() -> Iterator[Member]:
+    with anneal.testing.member() as started:
+        yield started
+
+
+@pytest.fixture(autouse=True)
+def member(shared_member: Member) -> Member:
+    JOURNAL.clear()
+    return shared_member
+
+
+def run(name: str, block: Callable[[], object], **options: Any) -> None:
+    with anneal.flow(name, **options) as flow:
+        block()
+    flow.wait(TIMEOUT_SECONDS)
+
+
+@pytest.mark.parametrize(
+    ("name", "options"),
+    [("plain", {}), ("undone", {"undo": lambda: JOURNAL.append("undo")}), ("edit", {"undo": print, "undo_existing": True})],
+)
+def test_step_that_raised_fails_in_every_run_although_read_finds_an_older_object(name: str, options: dict[str, Any]) -> None:
+    @anneal.step(name=f"test::{name}", read=lambda: True, **options)
+    def write() -> None:
+        JOURNAL.append("write")
+        raise PermissionError("read-only")
+
+    for _ in range(2):
+        with pytest.raises(anneal.StepFailed, match="read-only; the object existed before the step ran"):
+            run(name, write, on_failure="undo" if options else "stop")
+    assert JOURNAL == ["write", "write"]
+
+
+def test_step_that_raised_fails_although_read_finds_the_object_that_it_replaces() -> None:
+    @anneal.step(read=lambda: bool(JOURNAL), overlaps=True)
+    def release(site: str, version: int) -> None:
+        if JOURNAL:
+            raise PermissionError(site)
+        JOURNAL.append(version)
+
+    run("overlap", lambda: release("shop", 1))
+    with pytest.raises(anneal.StepFailed, match="PermissionError"):
+        run("overlap", lambda: release("shop", 2))
+
+
+def test_step_whose_reply_was_lost_succeeds_if_read_finds_a_new_object() -> None:
+    @anneal.step(read=lambda: bool(JOURNAL))
+    def order() -> None:
+        JOURNAL.append("order")
+        raise TimeoutError
+
+    run("reply", order)
+    assert JOURNAL == ["order"]
+
+
+def test_failed_step_is_repeated_by_the_next_run_but_not_in_the_background(member: Member) -> None:
+    @anneal.step
+    def pay() -> None:
+        JOURNAL.append("charge")
+        if len(JOURNAL) == 1:
+            raise TimeoutError
+
+    with pytest.raises(anneal.StepFailed, match="may have had an effect"):
+        run("pay", pay, on_failure="continue")
+    member.skip_time(HOUR)
+    assert JOURNAL == ["charge"]
+    run("pay", pay, on_failure="continue")
+
+
+def overrun() -> None:
+    JOURNAL.append("charge")
+    if len(JOURNAL) == 1:
+        time.sleep(3.5)
+        raise TimeoutError
+
+
+async def overrun_async() -> None:
+    JOURNAL.append("charge")
+    await asyncio.sleep(TIMEOUT_SECONDS if len(JOURNAL) == 1 else 0)
+
+
+@pytest.mark.parametrize("function", [overrun, overrun_async])
+def test_step_that_exceeds_its_timeout_is_repeated_only_by_the_next_run(function: Any) -> None:
+    step = anneal.step(timeout=3)(function)
+    with pytest.raises(anneal.StepFailed, match="may have had an effect"):
+        run(function.__name__, step)
+    assert JOURNAL == ["charge"]
+    run(function.__name__, step)
+
+
+def test_step_that_exceeds_its_timeout_is_not_repeated_by_another_worker() -> None:
+    @anneal.step(name="test::stuck", timeout=1)
+    def stuck() -> None:
+        JOURNAL.append("charge")
+        wait_until(lambda: "released" in JOURNAL)
+
+    with anneal.testing.member():
+        first = anneal.worker([stuck]).ready(TIMEOUT_SECONDS)
+        with anneal.flow("stuck", work=False) as flow:
+            stuck()
+        wait_until(lambda: JOURNAL)
+        with anneal.worker([stuck]):
+            # A worker that is leaving receives no probe.
+            first.close(timeout=0)
+            with pytest.raises(anneal.StepFailed, match="exceeded its timeout"):
+                flow.wait(TIMEOUT_SECONDS)
+        JOURNAL.append("released")
+    assert JOURNAL == ["charge", "released"]
+
+
+def test_undo_that_may_have_had_an_effect_is_not_repeated_by_its_rollback() -> None:
+    def refund() -> None:
+        JOURNAL.append("refund")
+        raise TimeoutError
+
+    @anneal.step(undo=refund)
+    def deposit() -> None:
+        pass
+
+    with pytest.raises(anneal.StepFailed, match="failed to undo deposit"):
+        run("refund", lambda: ship(deposit(), 1 / 3), on_failure="undo")
+    assert JOURNAL == ["refund"]
+
+
+@anneal.step(undo=lambda: JOURNAL.append("refund"), secret="card")
+def buy(card: str | None = None) -> dict[Any, Any]:
+    JOURNAL.append("buy")
+    return {"receipt": card or "r-1", "note": None, "pair": (1, 2), 1: "number", "1": "text"}
+
+
+@anneal.step
+def ship(receipt: object, weight: float = 1) -> None:
+    if weight < 1:
+        raise ValueError(weight)
+    JOURNAL.append(receipt)
+
+
+def test_missing_item_fails_only_the_step_that_uses_it() -> None:
+    mistakes: dict[str, Callable[[], object]] = {
+        "'1': use the whole result": lambda: ship(buy()[1]),
+        "it uses 'reciept', but the result has only the keys": lambda: ship({"id": buy()["reciept"]}),
+        r"the missing item \['pair'\]\[2\]": lambda: ship(buy()["pair"][2]),
+        "it uses 'listed'": lambda: ship.map([buy()["listed"]]),
+        "it uses 'delayed'": lambda: ship(anneal.sleep(0, after=buy()["delayed"])),
+    }
+    for message, block in mistakes.items():
+        with pytest.raises(anneal.StepFailed, match=message) as raised:
+            run("typo", block)
+        assert raised.value.step.startswith("ship")
+    run("typo", lambda: ship(buy()["note"]))
+    assert JOURNAL == ["buy", None]
+
+
+def test_separate_worker_reports_a_missing_item_without_quoting_a_secret() -> None:
+    with anneal.worker([buy, ship]), pytest.raises(anneal.StepFailed, match=r"the missing item \['receipt'\]\['id'\]$"):
+        run("secret", lambda: ship(buy("swordfish")["receipt"]["id"]), work=False)
+    assert JOURNAL == ["buy"]
+
+
+def test_step_that_did_not_start_owns_no_object() -> None:
+    @anneal.step(read=lambda: True, undo=lambda: JOURNAL.append("delete"))
+    def label(text: object) -> None:
+        JOURNAL.append(text)
+
+    with pytest.raises(anneal.StepFailed, match="did not start"):
+        run("label", lambda: label.named("label")(buy()["reciept"]))
+    run("label", lambda: label.named("label")(buy()["receipt"]))
+    anneal.flow("label").undo(TIMEOUT_SECONDS)
+    assert JOURNAL == ["buy", "r-1", "refund"]
+
+
+FILM = """
+    import sys, time, anneal
+    from pathlib import Path
+    mode = sys.argv[1]
+
+    def release(name):
+        time.sleep(0.3)
+        Path(name).unlink()
+
+    @anneal.step(undo=release)
+    def reserve(name, after=None):
+        Path(name).touch()
+
+    def await_file(name):
+        Path("started").touch()
+        while not Path(name).exists():
+            time.sleep(0.02)
+
+    @anneal.step
+    def render(ctx, after):
+        if mode == "deleted":
+            return await_file("stopped")
+        Path("started").touch()
+        ctx.wait(90)
+        if mode != "returns":
+            raise RuntimeError("cancelled")
+
+    with anneal.flow(mode) as flow:
+        slots = reserve("second", reserve("first"))
+        if mode == "open":
+            flow.wait()
+            await_file("stopped")
+        render(slots)
+    if mode != "unawaited":
+        flow.wait()
+    """
+
+
+@pytest.mark.parametrize("mode", ["raises", "returns", "unawaited", "open", "deleted"])
+def test_script_undoes_its_cancelled_flow_before_it_exits(sandbox: Sandbox, member: Member, mode: str) -> None:
+    script = sandbox.start(sandbox.write("film.py", FILM), mode, ANNEAL_ENDPOINTS=member.address)
+    wait_until((sandbox.path / "started").exists)
+    if mode in ("open", "deleted"):
+        # The script must notice the request before the undo has finished, so do not wait for the undo.
+        with contextlib.suppress(TimeoutError):
+            if mode == "open":
+                anneal.attach(mode, work=False).cancel(timeout=0)
+            else:
+                anneal.flow(mode, work=False, take_over=True).undo(timeout=0)
+        (sandbox.path / "stopped").touch()
+    else:
+        assert anneal.attach(mode, work=False).cancel(timeout=TIMEOUT_SECONDS)
+    script.wait(check=False)
+    assert not (sandbox.path / "first").exists(), script
+    assert ("FlowCancelled" in script.stderr) == (mode != "unawaited"), script
+
+
+def test_script_exits_without_an_undo_if_its_flow_is_only_paused(sandbox: Sandbox, member: Member) -> None:
+    script = sandbox.start(sandbox.write("film.py", FILM), "paused", ANNEAL_ENDPOINTS=member.address)
+    wait_until((sandbox.path / "started").exists)
+    assert anneal.attach("paused", work=False).cancel(undo=False)
+    assert script.wait(check=False).returncode == 1
+    assert (sandbox.path / "second").exists()

@@ -1,0 +1,135 @@
+//! Tests whether a new stack publishes if nobody passes `--publish-state`.
+
+use anneal_test_configurations::{Project, ROOT};
+use serde_json::{Value, json};
+
+use super::Backend;
+
+const SOURCE: &str = r#"
+    variable "value" {
+      type    = number
+      default = 1
+    }
+    resource "terraform_data" "a" {}
+    output "value" { value = var.value }
+"#;
+
+const DECLINED: &str = "does not publish its state";
+
+fn words(command: &str) -> Vec<&str> {
+    command.split(' ').collect()
+}
+
+fn ok(project: &Project, command: &str) -> String {
+    let output = project.ok(&words(command));
+    output.out + &output.err
+}
+
+fn abandon(project: &Project) {
+    project.ok(&["stack", "abandon", ROOT, "--wait"]);
+}
+
+fn published_value(backend: &Backend) -> Value {
+    backend.summary()[2].clone()
+}
+
+#[test]
+fn new_stack_publishes_only_over_nothing_or_over_the_state_that_it_imports() {
+    let backend = Backend::start();
+    let project = backend.project(SOURCE).served();
+
+    // An unreadable backend is not an empty one, and the stack keeps the setting of its plan.
+    backend.stored().forbids_reads = true;
+    assert!(ok(&project, "plan --start-empty --out=../saved").contains(DECLINED));
+    backend.stored().forbids_reads = false;
+    ok(&project, "apply --yes ../saved");
+    ok(&project, "apply --yes --var value=2");
+    abandon(&project);
+
+    assert!(ok(&project, "plan --start-empty").contains("publishes its state"));
+    assert_eq!(backend.state(), Value::Null);
+    ok(&project, "apply --yes --start-empty");
+    assert_eq!(published_value(&backend), 1);
+    abandon(&project);
+
+    assert!(ok(&project, "apply --yes --start-empty --var value=3").contains(DECLINED));
+    assert_eq!(published_value(&backend), 1);
+    abandon(&project);
+
+    ok(&project, "namespace set default --deny-type Anneal::Http");
+    let error = project.fails(&words("apply --yes --import-state"));
+    assert!(error.contains("--publish-state=false"), "{error}");
+    ok(&project, "namespace set default --clear types");
+    ok(&project, "apply --yes --import-state");
+    ok(&project, "apply --yes --var value=4");
+    assert_eq!(published_value(&backend), 4);
+    abandon(&project);
+
+    project.write("../pulled.tfstate", &backend.state().to_string());
+    ok(
+        &project,
+        "apply --yes --import-state=../pulled.tfstate --var value=4",
+    );
+    ok(&project, "apply --yes --var value=5");
+    assert_eq!(published_value(&backend), 5);
+}
+
+#[test]
+fn state_that_must_be_encrypted_is_never_published() {
+    let backend = Backend::start();
+    let project = backend.project(SOURCE);
+    let mut variables = project.variables();
+    variables.push(("ANNEAL_ENCRYPTION_KEY".into(), "k".repeat(32)));
+    let anneal = project.anneal().with_variables(variables);
+    let declare = |method: &str| {
+        let state = format!("state {{ method = method.{method}.main }}");
+        project.write(
+            "encryption.tf",
+            &format!("terraform {{\nencryption {{\n{state}\n}}\n}}"),
+        );
+    };
+    let abandon = ["stack", "abandon", ROOT, "--wait"];
+    let start = words("apply --yes --start-empty");
+
+    declare("aes_gcm");
+    assert!(anneal.ok(&start).err.contains(DECLINED));
+    assert_eq!(backend.state(), Value::Null);
+    anneal.ok(&abandon);
+
+    declare("unencrypted");
+    anneal.ok(&start);
+    assert_eq!(backend.summary(), json!([1, ["a"], 1]));
+
+    declare("aes_gcm");
+    let assert_refused = |command: &str| {
+        let output = anneal.run(&words(command));
+        assert!(
+            output.code == 1 && output.err.contains("plain text"),
+            "{output:?}"
+        );
+    };
+    assert_refused("apply --yes --var value=2");
+    anneal.ok(&words("tofu init"));
+    assert_refused("tofu taint terraform_data.a");
+    anneal.ok(&abandon);
+    assert_refused("apply --yes --import-state");
+    anneal.ok(&words("apply --yes --import-state --publish-state=false"));
+    assert_eq!(published_value(&backend), 1);
+}
+
+#[test]
+fn import_of_a_local_state_outside_the_root_needs_the_opt_out() {
+    let block = "terraform {\nbackend \"local\" { path = \"../shared.tfstate\" }\n}";
+    let project = Project::new(&format!("{SOURCE}{block}"));
+    let object = json!({
+        "mode": "managed", "type": "terraform_data", "name": "a",
+        "provider": "provider[\"terraform.io/builtin/terraform\"]",
+        "instances": [{ "schema_version": 0, "attributes": { "id": "a" } }],
+    });
+    let state = json!({ "version": 4, "serial": 1, "lineage": "l", "resources": [object] });
+    project.write("../shared.tfstate", &state.to_string());
+    let import = "apply --yes --import-state --accept-changes";
+    let error = project.fails(&words(import));
+    assert!(error.contains("--publish-state=false"), "{error}");
+    ok(&project, &format!("{import} --publish-state=false"));
+}
