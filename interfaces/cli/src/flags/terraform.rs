@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anneal_operations::options::{Addresses, StateOptions, TerraformOptions};
+use anneal_operations::options::{Addresses, GeneratedFiles, StateOptions, TerraformOptions};
 use anneal_tf_workdir::run::VariableOption;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
@@ -158,10 +158,10 @@ pub(crate) struct PlanFlags {
         num_args = 0..=1,
         require_equals = true,
         default_missing_value = "true",
-        value_parser = parse_switch,
+        value_parser = parse_clean_workdir,
         help_heading = HEADING
     )]
-    clean_workdir: Option<bool>,
+    clean_workdir: Option<GeneratedFiles>,
 
     /// Refuse to plan unless Git shows that the checkout contains the commit that was applied last
     #[arg(long, help_heading = HEADING)]
@@ -178,7 +178,6 @@ pub(crate) struct PlanFlags {
     pipeline: PipelineFlags,
 }
 
-/// An empty variable, which is how CI systems unset one, counts as `false`.
 /// Parses a duration of Go, such as `90s` or `1h30m`.
 fn parse_lock_timeout(text: &str) -> Result<Duration, humantime::DurationError> {
     match text {
@@ -188,10 +187,12 @@ fn parse_lock_timeout(text: &str) -> Result<Duration, humantime::DurationError> 
     }
 }
 
-fn parse_switch(text: &str) -> Result<bool, &'static str> {
+fn parse_clean_workdir(text: &str) -> Result<GeneratedFiles, &'static str> {
     match text.to_ascii_lowercase().as_str() {
-        "true" | "1" | "yes" => Ok(true),
-        "false" | "0" | "no" | "" => Ok(false),
+        "true" | "1" | "yes" => Ok(GeneratedFiles::Clean),
+        "false" | "0" | "no" => Ok(GeneratedFiles::Keep),
+        // CI systems unset a variable by making it empty.
+        "" => Ok(GeneratedFiles::Check),
         _ => Err("expected true or false"),
     }
 }
@@ -210,7 +211,7 @@ impl PlanFlags {
                 files: self.exclude_files.clone(),
             },
             move_identity: self.move_identity,
-            clean_workdir: self.clean_workdir == Some(true),
+            generated_files: self.clean_workdir.unwrap_or_default(),
             show_sensitive: self.show_sensitive,
             require_applied_commit: self.require_applied_commit,
             credentials: self.credentials.options(),

@@ -11,8 +11,8 @@ use anneal_report::exit::{Failure, Outcome};
 use anneal_template::Limits;
 
 pub use self::terraform::{
-    Addresses, CredentialOptions, StateOptions, TerraformOptions, needs_configuration,
-    reject_variable_files,
+    Addresses, CredentialOptions, GeneratedFiles, StateOptions, TerraformOptions,
+    needs_configuration, reject_variable_files,
 };
 
 /// The change to plan.

@@ -17,7 +17,7 @@ pub struct TerraformOptions {
     pub excludes: Addresses,
     pub move_identity: bool,
     /// Has no effect with local state, whose working directory is the checkout itself.
-    pub clean_workdir: bool,
+    pub generated_files: GeneratedFiles,
     pub show_sensitive: bool,
     /// Whether to refuse a checkout that may lack the commit that was applied last.
     pub require_applied_commit: bool,
@@ -26,6 +26,18 @@ pub struct TerraformOptions {
     pub color: bool,
     /// How long to wait for a lock of Terraform's backend.
     pub lock_timeout: Duration,
+}
+
+/// What a run on a cluster does with the files that earlier runs have generated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum GeneratedFiles {
+    /// Keeps the files, but has a conflict if they predate the deletion of a file.
+    #[default]
+    Check,
+    /// Starts without the files.
+    Clean,
+    /// Keeps the files, whatever the checkout has deleted.
+    Keep,
 }
 
 impl TerraformOptions {

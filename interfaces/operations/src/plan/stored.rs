@@ -80,7 +80,7 @@ impl ChangeOptions {
         let mut request = ConfigurationRequest::new(&ctx.stack(&stack.name), settings);
         request.credentials = credentials;
         let header = &mut request.header;
-        set_run_options(ctx, self, header);
+        set_run_options(ctx, self, flags, header);
         header.set_verb(v1::Verb::Update);
         header.stored_source = true;
         header.tags = self.tags.clone().map(|mut tags| {

@@ -1,6 +1,7 @@
 //! Tests that only a person's answer accepts a conflict that a member has found.
 
 use anneal_client::conflict::{Conflict, ConflictCode};
+use anneal_operations::options::GeneratedFiles;
 
 use crate::fakes::{
     COMMIT, MAIN, NONE, Project, Reply, SHOP, argument, assert_contains, assert_fails, changes,
@@ -68,5 +69,22 @@ async fn unacceptable_conflict_is_shown_with_its_plan_but_asks_nothing() {
         project.cluster.script([reply]);
         assert_fails(project.apply(argument(target)).await, REFUSAL);
         assert_eq!(project.terminal.take_shown().len(), 1);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_choice_to_keep_generated_files_accepts_orphans() {
+    for (choice, expected) in [
+        (GeneratedFiles::Check, ""),
+        (GeneratedFiles::Clean, ""),
+        (GeneratedFiles::Keep, "orphaned_file"),
+    ] {
+        let mut project = Project::deployed(&[("main.tf", MAIN)]).await;
+        let plan = Reply::Plan(Ok(changes("p1", &["update data"])));
+        project.cluster.script([plan, COMMIT]);
+        let arguments = argument(".").with(|it| it.terraform.generated_files = choice);
+        project.apply(arguments.yes()).await.unwrap();
+        let header = project.cluster.last_configuration().header;
+        assert_eq!(header.accepted_conflicts.concat(), expected);
     }
 }

@@ -38,7 +38,6 @@ mod handover;
 mod head;
 mod layout;
 mod listing;
-mod orphans;
 mod outputs;
 mod owner;
 mod plan_copy;
@@ -61,10 +60,10 @@ use anneal_tf_modules::Config;
 use anneal_tf_plan::{PlannedChanges, token_error};
 
 pub use self::cache::Snapshot;
+pub(crate) use self::copies::Orphans;
 use self::copies::{Copies, Staged, Upload};
 pub(crate) use self::head::Pin;
 use self::layout::Layout;
-pub(crate) use self::orphans::{Evidence, Orphan};
 pub(crate) use self::outputs::stored_outputs;
 pub(crate) use self::previews::RecordedFile;
 use self::space::Room;
@@ -94,7 +93,7 @@ pub(crate) struct WorkingDirectory<'a> {
     record_room: u64,
     /// Whether the plan must be repeated in `plan/`.
     is_rejected: Cell<bool>,
-    /// The deleted files of which later plans must still look for [`orphans`].
+    /// The deleted files of which later plans must still look for [`Orphans`].
     deleted_sources: RefCell<DeletedFiles>,
     copies: Option<Copies<'a>>,
 }
@@ -327,22 +326,20 @@ impl<'a> WorkingDirectory<'a> {
         ))
     }
 
-    /// Returns a generated file that has outlived its source, if the plan `runs_programs` that could
-    /// ship the file. Otherwise, the new revision leaves the question to the next such plan.
-    pub(crate) fn find_orphan(&self, runs_programs: bool) -> Result<Option<Orphan>, SubmitError> {
-        let Some(copies) = &self.copies else {
-            return Ok(None);
-        };
-        let deleted = copies.deleted_files().map_err(disk_error)?;
-        let orphan = copies.find_orphan(&deleted).map_err(disk_error)?;
-        // A clean plan does not see the generated files, which stay unless the plan has actions.
-        let is_open = copies.is_clean() || (orphan.is_some() && !runs_programs);
+    /// Returns the generated files that predate a deletion, if the plan `runs_programs` that could
+    /// ship them. Otherwise, the new revision leaves the question to the next such plan.
+    pub(crate) fn find_orphans(&self, runs_programs: bool) -> Option<Orphans> {
+        let copies = self.copies.as_ref()?;
+        let deleted = copies.deleted_files();
+        let orphans = copies.find_orphans(&deleted);
+        // A clean plan does not see the generated files, and may leave them in `apply/`.
+        let is_open = !runs_programs && (copies.is_clean() || orphans.is_some());
         self.deleted_sources.replace(if is_open {
             deleted
         } else {
             DeletedFiles::new()
         });
-        Ok(orphan.filter(|_| runs_programs))
+        if runs_programs { orphans } else { None }
     }
 
     /// Returns whether the plan's providers have written to the plan's copy.

@@ -316,7 +316,7 @@ impl Run<'_> {
         diagnostics.extend(type_changes::warn(&plan));
         if self.directory.copies().is_some() {
             diagnostics.extend(pin::warn_about_programs(&loaded.config, &plan));
-            diagnostics.extend(self.check_orphans(&loaded.config, &plan)?);
+            self.check_orphans(&loaded.config, &plan);
         }
         if let Some(upload) = &self.directory.view
             && !(self.configuration.destroy || plan.is_refresh_only || self.import.is_some())

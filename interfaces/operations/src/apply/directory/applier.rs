@@ -213,7 +213,8 @@ impl<'a> Applier<'a> {
                 VERIFYING
             };
             let mut accepting = request.clone();
-            accepting.header.accepted_conflicts = self.accepted.clone();
+            let accepted = &mut accepting.header.accepted_conflicts;
+            accepted.extend_from_slice(&self.accepted);
             let reply = client.apply_configuration(&accepting, plan);
             let reply = status::during(ctx, step, reply).await?;
             note(

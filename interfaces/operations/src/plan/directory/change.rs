@@ -191,7 +191,7 @@ impl Change {
         request.files = upload.map(|(name, data)| Text::new(name, data)).collect();
         request.credentials = credentials;
         request.terraform_state = state;
-        set_run_options(ctx, args, &mut request.header);
+        set_run_options(ctx, args, flags, &mut request.header);
         let has_local_state = if ctx.has_endpoints() {
             ctx.local_state.exists_in(directory)
         } else {

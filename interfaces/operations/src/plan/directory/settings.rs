@@ -1,11 +1,12 @@
 //! Converts the options of a run to the settings of its request.
 
+use anneal_client::conflict::ConflictCode;
 use anneal_client::v1::plan_document::Kind;
 use anneal_client::{ConfigurationRequest, v1};
 use anneal_report::exit::{Failure, Outcome};
 
 use crate::context::{Context, Format};
-use crate::options::{ChangeOptions, TerraformOptions};
+use crate::options::{ChangeOptions, GeneratedFiles, TerraformOptions};
 use crate::select::configuration;
 
 /// Adds the options of this run to the settings that describe its `source`.
@@ -45,8 +46,13 @@ pub(crate) fn run_settings(
 pub(crate) fn set_run_options(
     ctx: &Context<'_>,
     args: &ChangeOptions,
+    flags: &TerraformOptions,
     header: &mut v1::SubmitHeader,
 ) {
+    header.accepted_conflicts = match flags.generated_files {
+        GeneratedFiles::Keep => vec![ConflictCode::OrphanedFile.as_str().to_owned()],
+        GeneratedFiles::Check | GeneratedFiles::Clean => Vec::new(),
+    };
     header.is_for_viewers = ctx.format == Format::Markdown;
     header.note = ctx.change_note.get();
     header.options = Some(args.stack_options);
@@ -96,5 +102,5 @@ pub(crate) fn check_format(ctx: &Context<'_>, flags: &TerraformOptions) -> Outco
 
 /// With local state, the working directory is the checkout itself, and has nothing to clean.
 pub(crate) fn cleans_workdir(ctx: &Context<'_>, flags: &TerraformOptions) -> bool {
-    ctx.has_endpoints() && flags.clean_workdir
+    ctx.has_endpoints() && flags.generated_files == GeneratedFiles::Clean
 }

@@ -5,7 +5,7 @@ use std::{io::Read as _, sync::Arc};
 use anneal_changes::configuration::last_apply::AppliedRoot;
 use anneal_changes::submission::{ReceivedSubmission, StackReader as _, SubmitError, request_id};
 use anneal_plan_summary::history;
-use anneal_proto::conflict::Conflict;
+use anneal_proto::conflict::{Conflict, ConflictCode};
 use anneal_proto::v1::{self, ReviewState, plan_document, text_part::Kind};
 use anneal_statemachine::access::Role;
 use anneal_telemetry::clock::now_ms;
@@ -359,7 +359,9 @@ fn normalize(mut submission: v1::SubmitWhole) -> v1::SubmitWhole {
     (header.plan_id, header.in_full) = (None, false);
     header.reports_progress = false;
     header.returns_inputs = false;
-    header.accepted_conflicts.clear();
+    // Keeping the generated files is an option of the plan. Nobody has seen any other conflict yet.
+    let is_option = |code: &String| code == ConflictCode::OrphanedFile.as_str();
+    header.accepted_conflicts.retain(is_option);
     if let Some(configuration) = &mut header.configuration {
         (configuration.color, configuration.terraform_json) = (false, false);
         configuration.extra_documents.clear();

@@ -1,8 +1,8 @@
 //! Prepares `plan/`, the copy of a stack's files in which plans run, or a temporary copy in its
 //! place. After a plan, stages the files that differ from `apply/`, the copy in which actions run.
 
-mod deleted;
 mod differences;
+mod orphans;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -15,6 +15,7 @@ use anneal_proto::v1;
 use anneal_provider_core::Sandbox;
 use anneal_provider_core::activity;
 
+pub(crate) use self::orphans::Orphans;
 use super::cache::Cache;
 use super::handover::{Source, retarget};
 use super::head::Pin;
@@ -417,7 +418,9 @@ impl<'a> Copies<'a> {
         room: Room,
     ) -> io::Result<Staged> {
         let previous = self.previous.as_ref();
-        let is_clean = self.upload.is_clean && has_actions;
+        // A data source builds in every plan, so its orphans must go even without an action.
+        let settles_deletions = || deleted.is_empty() && !self.deleted_files().is_empty();
+        let is_clean = self.upload.is_clean && (has_actions || settles_deletions());
         let previous = previous.filter(|it| it.root == self.manifest.root && !is_clean);
         let sandbox = self.upload.sandbox;
         let (mut entries, stamps) = owner::run_as(sandbox, || tree::scan_stamped(&self.plan))?;
@@ -477,7 +480,7 @@ impl<'a> Copies<'a> {
             });
             is_changed |= has_actions && previous.metadata != self.manifest.metadata;
             is_changed |= has_actions && !manifest.outputs.is_subset(&previous.outputs);
-            is_changed |= has_actions && manifest.deleted != previous.deleted;
+            is_changed |= manifest.deleted != previous.deleted;
             is_changed |=
                 has_actions && manifest.private_directories != previous.private_directories;
             if !is_changed && !self.has_files_to_store(&manifest, &whole, room)? {
@@ -498,7 +501,7 @@ impl<'a> Copies<'a> {
             metadata,
             is_complete: previous.is_none(),
             is_clean,
-            is_idle: !has_actions,
+            is_idle: !(has_actions || is_clean),
             ..manifest
         };
         self.storage

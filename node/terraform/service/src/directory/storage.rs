@@ -90,19 +90,13 @@ pub(super) struct Manifest {
     /// The modes of the client's directories that are more private than 0755.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) private_directories: BTreeMap<PathBuf, u32>,
-    /// The files of earlier uploads that may have left [orphans](super::orphans) in `apply/`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    /// The files of earlier uploads that may have left [orphans](super::Orphans) in `apply/`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) deleted: DeletedFiles,
 }
 
-/// The last stored content of each file that a checkout has deleted.
-pub(super) type DeletedFiles = BTreeMap<PathBuf, Content>;
-
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Content {
-    pub(super) id: FileId,
-    pub(super) bytes: u64,
-}
+/// The files that an earlier upload had, and that the checkout has deleted.
+pub(super) type DeletedFiles = BTreeSet<PathBuf>;
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FileMetadata {

@@ -1,23 +1,27 @@
 //! The effects of a plan on the stack's working directory.
 
+use std::path::PathBuf;
+
 use anneal_planner::{HOME_PLACEMENT, InstanceAction, PlannedHome, SubmitError};
 use anneal_proto::conflict::{Conflict, ConflictCode};
 use anneal_proto::v1::plan_document::Kind;
 use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
 use anneal_tf_modules::{Config, ProvisionerWhen};
 use anneal_tf_plan::{Action, PlannedChanges};
-use anneal_tf_syntax::{Diagnostic, printable};
+use anneal_tf_syntax::printable;
 use prost::Message as _;
 
 use super::Run;
 use super::changes::Changes;
-use crate::directory::{Evidence, Orphan};
+use crate::directory::Orphans;
 use crate::problems::Failure;
 use crate::record::Record;
 use crate::{archives, pin, plan_user};
 
 /// Maximum number of paths that a note names.
 const MAX_LISTED_PATHS: usize = 20;
+/// Maximum number of paths in each list of a conflict, whose fact is a single sentence.
+const MAX_CONFLICT_PATHS: usize = 3;
 
 impl Run<'_> {
     /// Returns whether the apply runs in the stack's existing working directory, ignoring the
@@ -70,43 +74,27 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Raises a conflict if the plan's programs could ship a generated file whose source was deleted.
-    /// Returns a warning instead if only the file's name suggests that.
-    pub(super) fn check_orphans(
-        &self,
-        config: &Config,
-        plan: &PlannedChanges,
-    ) -> Result<Option<Diagnostic>, SubmitError> {
+    /// Raises a conflict if the plan's programs could ship what is left of a deleted file, unless the
+    /// user has chosen to keep the generated files.
+    pub(super) fn check_orphans(&self, config: &Config, plan: &PlannedChanges) {
         // No other run can start without the generated files, and a destroy may need them.
         let builds = !(self.configuration.destroy || plan.is_refresh_only)
             && self.configuration.state_edits.is_empty()
             && runs_programs(config, plan);
-        let Some(Orphan {
-            path,
-            source,
-            evidence,
-        }) = self.directory.find_orphan(builds)?
-        else {
-            return Ok(None);
-        };
-        let relation = match evidence {
-            Evidence::Name => "is named after",
-            Evidence::Archive => "contains",
-            Evidence::Copy => "is a copy of",
+        let Some(Orphans { generated, deleted }) = self.directory.find_orphans(builds) else {
+            return;
         };
         let fact = format!(
-            "the cluster keeps the generated file {}, which {relation} the deleted {}",
-            printable(&path.to_string_lossy()),
-            printable(&source.to_string_lossy())
+            "the checkout has deleted {}, but the cluster keeps {}, which an earlier run generated",
+            name_paths(&deleted),
+            name_paths(&generated)
         );
-        if evidence == Evidence::Name {
-            let detail = "To start without the files of earlier applies, pass --clean-workdir.";
-            return Ok(Some(Diagnostic::warning(fact).with_detail(detail)));
-        }
-        let way_out = "to start without the files of earlier applies, pass --clean-workdir";
+        let way_out = "to build from the checkout alone, pass --clean-workdir\n  \
+                       if the run needs the generated files, pass --clean-workdir=false";
         let conflict = Conflict::new(ConflictCode::OrphanedFile, fact, way_out);
-        self.conflicts.borrow_mut().push(conflict);
-        Ok(None)
+        if !conflict.is_covered_by(&self.request.header.accepted_conflicts) {
+            self.conflicts.borrow_mut().push(conflict);
+        }
     }
 
     /// Fails before any action if a namespace with a plan user cannot rely on an archive outside the
@@ -255,6 +243,15 @@ impl Run<'_> {
              earlier applies generated are lost.\nAnneal recreates only the files listed in this \
              plan."
         ))
+    }
+}
+
+fn name_paths(paths: &[PathBuf]) -> String {
+    let named = paths.iter().take(MAX_CONFLICT_PATHS);
+    let named = Vec::from_iter(named.map(|path| path.to_string_lossy())).join(", ");
+    match paths.len().saturating_sub(MAX_CONFLICT_PATHS) {
+        0 => printable(&named),
+        others => format!("{} and {others} more", printable(&named)),
     }
 }
 

@@ -201,27 +201,72 @@ fn conflicts(project: &mut Project, builds: bool) -> Vec<Conflict> {
     Conflict::among(&project.preview().unwrap().summary.warnings)
 }
 
-#[test]
-fn build_stops_at_the_copy_of_a_file_that_any_earlier_apply_has_deleted() {
-    let mut project = installed();
-    fs::create_dir(project.storage("apply/build")).unwrap();
-    fs::write(project.storage("apply/build/script"), "old").unwrap();
-    project.files.remove("obsolete");
-    assert_eq!(conflicts(&mut project, true), []);
+/// Returns a project whose build has left a file that has neither the name nor the content of a source.
+fn built() -> Project {
+    let project = installed();
+    fs::create_dir(project.storage("apply/dist")).unwrap();
+    fs::write(project.storage("apply/dist/bundle.js"), "compiled").unwrap();
+    project
+}
 
+#[test]
+fn build_stops_at_generated_files_that_predate_a_deletion_in_any_earlier_apply() {
+    let mut project = built();
     project.files.remove("script");
     assert_eq!(conflicts(&mut project, false), []);
     project.converge();
     let found = conflicts(&mut project, true);
-    assert!(found[0].fact.contains("build/script"), "{found:?}");
+    let fact = "deleted script, but the cluster keeps dist/bundle.js,";
+    assert!(found[0].fact.contains(fact), "{found:?}");
     assert!(found[0].way_out.contains("--clean-workdir"), "{found:?}");
 
-    project.configuration.clean_workdir = true;
+    project.write("script", "restored");
     assert_eq!(conflicts(&mut project, true), []);
+}
 
-    // An apply that has accepted the conflict settles it.
-    project.configuration.clean_workdir = false;
-    project.converge();
+#[test]
+fn cleaning_or_keeping_the_generated_files_settles_a_deletion() {
+    for cleans in [false, true] {
+        let mut project = built();
+        project.files.remove("script");
+        if cleans {
+            project.configuration.clean_workdir = true;
+        } else {
+            project.accepted_conflicts = vec!["orphaned_file".to_owned()];
+        }
+        assert_eq!(conflicts(&mut project, true), []);
+        project.converge();
+
+        project.configuration.clean_workdir = false;
+        project.accepted_conflicts.clear();
+        assert_eq!(conflicts(&mut project, true), []);
+        assert_eq!(read(&project, "apply/dist/bundle.js").is_none(), cleans);
+    }
+}
+
+#[test]
+fn incremental_build_keeps_its_files_unless_a_source_is_deleted() {
+    let mut project = built();
+    project.write("script", "edited");
+    project.write("added", "");
+    project.write("other/main.tf", "");
+    project.write("other/.terraform.lock.hcl", "");
     assert_eq!(conflicts(&mut project, true), []);
-    assert_eq!(read(&project, "apply/build/script").unwrap(), "old");
+    project.converge();
+
+    project.files.remove("other/main.tf");
+    project.files.remove("other/.terraform.lock.hcl");
+    assert_eq!(conflicts(&mut project, true), []);
+    assert_eq!(read(&project, "plan/dist/bundle.js").unwrap(), "compiled");
+}
+
+#[test]
+fn deletion_is_no_conflict_for_files_that_are_generated_afterwards() {
+    let mut project = installed();
+    project.files.remove("script");
+    assert_eq!(conflicts(&mut project, true), []);
+    project.converge();
+    project.preview().unwrap();
+    fs::write(project.storage("apply/bundle.js"), "compiled").unwrap();
+    assert_eq!(conflicts(&mut project, true), []);
 }

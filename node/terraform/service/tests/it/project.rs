@@ -32,6 +32,7 @@ pub(crate) struct Project {
     pub(crate) sandbox: Sandbox,
     pub(crate) configuration: v1::Configuration,
     pub(crate) replace: Vec<String>,
+    pub(crate) accepted_conflicts: Vec<String>,
     pub(crate) files: Files,
     /// A Terraform state file to import.
     pub(crate) terraform_state: Option<String>,
@@ -59,6 +60,7 @@ impl Project {
             sandbox: Sandbox::default(),
             configuration: v1::Configuration::default(),
             replace: Vec::new(),
+            accepted_conflicts: Vec::new(),
             files: [("main.tf".to_owned(), source.as_bytes().into())].into(),
             terraform_state: None,
             stack: None,
@@ -145,6 +147,7 @@ impl Project {
             name: "web".to_owned(),
             configuration: Some(self.configuration.clone()),
             replace: self.replace.clone(),
+            accepted_conflicts: self.accepted_conflicts.clone(),
             plan_id: reviewed.map(|plan| plan.summary.plan_id.clone()),
             ..Default::default()
         };

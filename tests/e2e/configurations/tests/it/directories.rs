@@ -55,8 +55,10 @@ fn generated_files_survive_and_dropped_files_disappear() {
     fs::write(directory.join("file.o"), "built from old/file.txt").unwrap();
     fs::remove_dir_all(project.path("old")).unwrap();
     project.write("note.txt", "two\n");
-    let plan = project.ok(&["plan"]).err;
-    assert!(plan.contains("file.o"), "{plan}");
+    let refusal = project.fails(&["apply", "--yes"]);
+    assert!(refusal.contains("keeps file.o"), "{refusal}");
+    project.ok(&["plan", "--clean-workdir=false", "-out=../saved"]);
+    project.ok(&["apply", "--yes", "../saved"]);
     assert_eq!(apply(&project), directory);
     let log = fs::read_to_string(directory.join("log.txt")).unwrap();
     assert_eq!(log, "one\ntwo\n");
