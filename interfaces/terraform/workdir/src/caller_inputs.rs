@@ -17,7 +17,7 @@ use crate::environment::Environment;
 use crate::upload::Layout;
 
 /// The ends of the names of the files from which a configuration may take the path of another file.
-const DATA_SUFFIXES: [&str; 3] = [".json", ".yaml", ".yml"];
+const DATA_SUFFIXES: [&str; 6] = [".json", ".tftpl", ".tmpl", ".tpl", ".yaml", ".yml"];
 
 /// A configuration, and what is sent to the cluster for its plan.
 pub(crate) struct Upload<'a> {
@@ -99,6 +99,8 @@ impl Upload<'_> {
         let home = home.and_then(Path::to_str);
         texts.any(|text| {
             text.contains("~/")
+                || text.contains("\"~\"")
+                || text == "~"
                 || text.contains("pathexpand")
                 || home.is_some_and(|home| text.contains(home))
         })

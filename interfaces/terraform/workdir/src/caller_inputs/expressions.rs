@@ -1,9 +1,11 @@
 //! Evaluates a configuration to find its home paths, and the variables that its programs read.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
+use std::fs;
 use std::path::{Path, PathBuf};
 
+use anneal_proto::passed::{MAX_FILES, matches};
 use anneal_proto::v1::{CallerInput, caller_input::Kind};
 use anneal_tf_functions::{FileError, FileKind, Host, NoHost};
 use anneal_tf_modules::ProvisionerWhen;
@@ -15,8 +17,8 @@ use super::{Upload, providers, shell};
 use crate::environment::Environment;
 use crate::path::normalized;
 use crate::scan::{
-    Bindings, Coverage, ModuleScope, REPORTED_HOME, REPORTED_TOP, Sites, Visitor, reported,
-    suggests_path,
+    Bindings, Coverage, ModuleScope, REPORTED_HOME, REPORTED_TOP, Sites, Visitor, as_file_call,
+    reported, suggests_path,
 };
 
 /// Stands for an unknown part of a text. No name of a variable continues with this character.
@@ -53,6 +55,10 @@ pub(super) struct Finder<'a> {
     /// Whether any expression may name a home path, and not only a command.
     may_name_home: bool,
     is_destroy: bool,
+    /// Whether a function reads a path that starts with an unknown attribute.
+    reads_attribute: Cell<bool>,
+    /// The home paths in other arguments, below `~`. An attribute may hand one to such a function.
+    stored_paths: RefCell<BTreeSet<String>>,
 }
 
 impl<'a> Finder<'a> {
@@ -76,10 +82,17 @@ impl<'a> Finder<'a> {
             unused_files: files(),
             may_name_home,
             is_destroy: upload.settings.destroy,
+            reads_attribute: Cell::default(),
+            stored_paths: RefCell::default(),
         }
     }
 
     pub(super) fn finish(self) -> impl Iterator<Item = CallerInput> {
+        if self.reads_attribute.get() {
+            for inner in self.stored_paths.borrow().iter() {
+                self.files.add_matches(inner, false);
+            }
+        }
         let found = self.files.found.into_inner().into_iter();
         found.map(|found| CallerInput {
             name: found.name,
@@ -90,6 +103,15 @@ impl<'a> Finder<'a> {
         })
     }
 
+    /// Examines a home path in an argument, of which only the plan or the apply knows all parts.
+    fn add_open_argument(&self, sites: &Sites, name: &str, inner: &str) {
+        if sites.is_provider || suggests_path(name) {
+            self.files.add_matches(inner, sites.is_apply_only);
+        } else {
+            self.stored_paths.borrow_mut().insert(inner.to_owned());
+        }
+    }
+
     fn add_argument(&self, sites: &Sites, name: &str, text: &str) {
         let is_path = sites.is_provider || suggests_path(name);
         let (name, kind) = match text.strip_prefix(REPORTED_HOME) {
@@ -98,7 +120,11 @@ impl<'a> Finder<'a> {
             None if sites.is_provider && self.files.is_in_home(text) => {
                 (text.to_owned(), Kind::RequiredPath)
             }
-            None => return,
+            None => {
+                let inner = text.strip_prefix("~/").map(str::to_owned);
+                self.stored_paths.borrow_mut().extend(inner);
+                return;
+            }
         };
         self.files.add(name, kind, sites.is_apply_only);
     }
@@ -172,17 +198,47 @@ impl Visitor for Finder<'_> {
         if !self.may_name_home {
             return;
         }
-        // The host records the paths that the functions read.
         for expr in &sites.calls {
-            known_texts(scope, expr, bindings);
+            // The host records the known paths that the functions read.
+            let mut walk = Walk::default();
+            collect_texts(scope, expr, bindings, &mut walk);
+            for path in &walk.open_paths {
+                if let Some(inner) = below_home(path) {
+                    self.files.add_matches(inner, false);
+                } else if path.starts_with(UNKNOWN) {
+                    self.reads_attribute.set(true);
+                }
+            }
         }
+        let is_open = |text: &String| below_home(text).is_some() && text.contains(UNKNOWN);
         let arguments = sites.arguments.iter().map(|(name, expr)| (&**name, expr));
         for (name, expr) in arguments.chain(sites.written.iter().map(|expr| ("", expr))) {
-            for text in strings(&scope.evaluate(expr, bindings)) {
+            let value = scope.evaluate(expr, bindings);
+            for text in strings(&value) {
                 self.add_argument(sites, name, &text);
+            }
+            if !value.is_wholly_known() {
+                let texts = known_texts(scope, expr, bindings).into_iter();
+                for text in texts.filter(is_open) {
+                    self.add_open_argument(sites, name, below_home(&text).unwrap_or_default());
+                }
             }
         }
     }
+}
+
+/// Returns the part of `path` below the home directory, before or after `pathexpand`.
+fn below_home(path: &str) -> Option<&str> {
+    let rest = path.strip_prefix(REPORTED_HOME).or(path.strip_prefix('~'));
+    rest?.strip_prefix('/')
+}
+
+/// The state of [`collect_texts`].
+#[derive(Default)]
+struct Walk {
+    seen_locals: BTreeSet<String>,
+    /// The texts of the paths that file functions get, and that are partly unknown.
+    open_paths: Vec<String>,
 }
 
 /// Returns the strings and the keys in `value`. Of an unknown string, returns the known start.
@@ -201,14 +257,14 @@ fn strings(value: &Value) -> Vec<String> {
 /// Returns the [`strings`] of `expr`. Of a value that is partly unknown, such as a command with the
 /// id of a new object, returns what the parts of `expr` tell.
 fn known_texts(scope: &ModuleScope<'_, '_>, expr: &Expr, bindings: &Bindings) -> Vec<String> {
-    collect_texts(scope, expr, bindings, &mut BTreeSet::new())
+    collect_texts(scope, expr, bindings, &mut Walk::default())
 }
 
 fn collect_texts(
     scope: &ModuleScope<'_, '_>,
     expr: &Expr,
     bindings: &Bindings,
-    seen_locals: &mut BTreeSet<String>,
+    walk: &mut Walk,
 ) -> Vec<String> {
     let value = scope.evaluate(expr, bindings);
     if value.is_wholly_known() {
@@ -218,9 +274,9 @@ fn collect_texts(
         if traversal.root.as_str() == "local"
             && let Some(name) = traversal.attr(0).filter(|_| traversal.steps.len() == 1)
             && let Some(local) = scope.module().locals.get(name)
-            && seen_locals.insert(name.to_owned())
+            && walk.seen_locals.insert(name.to_owned())
         {
-            return collect_texts(scope, &local.expr, &Bindings::new(), seen_locals);
+            return collect_texts(scope, &local.expr, &Bindings::new(), walk);
         }
         return strings(&value);
     }
@@ -228,9 +284,15 @@ fn collect_texts(
     let mut parts = Vec::new();
     expr.kind().for_each_child(&mut |child| {
         if !unused.iter().any(|it| std::ptr::eq(it, child)) {
-            parts.push(collect_texts(scope, child, bindings, seen_locals));
+            parts.push(collect_texts(scope, child, bindings, walk));
         }
     });
+    if let Some(path) = as_file_call(expr).and_then(|call| call.args.first())
+        && !scope.evaluate(path, bindings).is_wholly_known()
+        && let Some(texts) = parts.first()
+    {
+        walk.open_paths.extend_from_slice(texts);
+    }
     match expr.kind() {
         ExprKind::Template(_) => vec![parts.iter().map(|part| part.join(" ")).collect()],
         _ => parts.concat(),
@@ -248,6 +310,41 @@ impl Files<'_> {
                 provider_pattern: String::new(),
                 is_for_provisioner,
             });
+        }
+    }
+
+    /// Records the caller's paths that match `pattern`, a path below `~` in which [`UNKNOWN`] stands
+    /// for a part of one name. The run needs only one of them, so the cluster may lack the others.
+    fn add_matches(&self, pattern: &str, is_for_provisioner: bool) {
+        let Some(home) = self.home else {
+            return;
+        };
+        let mut paths = vec![PathBuf::new()];
+        for part in pattern.split('/').filter(|part| !part.is_empty()) {
+            if !part.contains(UNKNOWN) {
+                paths.iter_mut().for_each(|path| path.push(part));
+                continue;
+            }
+            let wanted = part.replace(UNKNOWN, "*");
+            let mut found = Vec::new();
+            for path in &paths {
+                let entries = fs::read_dir(home.join(path)).into_iter().flatten();
+                let names = entries.filter_map(|it| it.ok()?.file_name().into_string().ok());
+                let names = names.filter(|name| matches(&wanted, name));
+                found.extend(names.map(|name| path.join(name)));
+            }
+            found.sort();
+            // No run could pass more files.
+            found.truncate(MAX_FILES);
+            paths = found;
+        }
+        // A digest of each directory that a wildcard matches could take minutes.
+        let may_be_directory = !pattern.contains(UNKNOWN);
+        for path in paths {
+            if may_be_directory || home.join(&path).is_file() {
+                let name = format!("~/{}", path.display());
+                self.add(name, Kind::RequiredPath, is_for_provisioner);
+            }
         }
     }
 

@@ -74,6 +74,34 @@ fn home_paths_of_functions_and_arguments_are_listed() {
 }
 
 #[test]
+fn home_path_with_an_attribute_lists_the_files_that_it_may_name() {
+    let stored = "resource \"a_b\" \"c\" { input = \"~/.ssh/key\" }\n";
+    let from_attribute = format!("{stored}locals {{ a = file(a_b.c.output) }}");
+    let from_module = format!("{stored}locals {{ a = file(\"keys/${{a_b.c.id}}\") }}");
+    for (source, expected) in [
+        (r#"locals { a = file("~/.ssh/${a_b.c.id}") }"#, "~/.ssh/key"),
+        (
+            r#"locals { a = file(pathexpand("~/.${a_b.c.id}/config")) }"#,
+            "~/.kube/config",
+        ),
+        (
+            r#"provider "a" { config = "~/.kube/${a_b.c.id}" }"#,
+            "~/.kube/config",
+        ),
+        (&*from_attribute, "~/.ssh/key"),
+        (r#"locals { a = file("~/.ssh/${a_b.c.id}.pub") }"#, ""),
+        (
+            r#"locals { a = true ? "" : file("~/.ssh/${a_b.c.id}") }"#,
+            "",
+        ),
+        (r#"resource "a_b" "c" { text = "~/.ssh/${a_b.d.id}" }"#, ""),
+        (&*from_module, ""),
+    ] {
+        assert_eq!(inputs(source, &[], true), expected, "{source}");
+    }
+}
+
+#[test]
 fn variables_and_home_files_of_programs_are_listed() {
     let in_local = provisioner("command = local.a") + r#"locals { a = "${a_b.d.id} $RELEASE" }"#;
     let unused = provisioner(r#"command = "$RELEASE""#).replacen('{', "{\n count = 0", 1);
