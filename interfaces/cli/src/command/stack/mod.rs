@@ -2,7 +2,7 @@
 
 mod approve;
 pub(crate) mod events;
-mod generated_secrets;
+mod exports;
 pub(crate) mod history;
 pub(crate) mod list;
 pub(crate) mod preview;
@@ -43,7 +43,8 @@ pub(crate) enum Stack {
          again later, in this or another cluster, run `anneal stack export --show-secrets` \
          before abandoning the stack, and pass the result to `anneal stack adopt`. On a terminal, \
          the command asks for confirmation. Elsewhere, it needs --yes if the stack has generated \
-         secrets that were not exported on this host."
+         secrets that were not exported on this host. A stack that has yet to publish its state \
+         needs an export or a confirmation, even with --yes."
     )]
     Abandon(verb::Abandon),
     /// Check for drift now, and repair it if the stack's drift policy allows

@@ -6,7 +6,7 @@ use anneal_client::{Client, StackName, v1};
 use anneal_tf_state_export::is_configuration;
 use clap::Args;
 
-use super::{ReadArgs, StackArgs, generated_secrets, to_tfstate};
+use super::{ReadArgs, StackArgs, exports, to_tfstate};
 use crate::cli::OutputFormat;
 use crate::client_error::failure;
 use crate::context::CliContext;
@@ -120,8 +120,8 @@ impl Export {
             if let Some(file) = &self.tfstate {
                 let outputs = client.outputs(&stack, &[], self.read.options()).await;
                 to_tfstate::export(&text, outputs.map_err(failure)?, file)?;
-                if generated_secrets::fit_in_state_file(&text) {
-                    generated_secrets::record_export(client, &status).await;
+                if is_configuration(&text) || exports::fit_in_state_file(&text) {
+                    exports::record_export(client, &status).await;
                 }
                 return Ok(());
             }
@@ -131,7 +131,7 @@ impl Export {
             out.bytes(&text)?;
             out.finish()?;
             if self.read.show_secrets {
-                generated_secrets::record_export(client, &status).await;
+                exports::record_export(client, &status).await;
             }
             Ok(())
         })

@@ -15,7 +15,7 @@ use anneal_operations::session::Session as _;
 use clap::Args;
 
 use super::preview::confirm_destruction;
-use super::{StackArgs, generated_secrets};
+use super::{StackArgs, exports};
 use crate::cli::{OutputFormat, RequestTimeout, WaitArgs, WaitMode};
 use crate::client_error::failure;
 use crate::confirm::{self, Confirmation};
@@ -84,9 +84,9 @@ impl Abandon {
         let session = ctx.open_to_change(wait).await?;
         let outcome = async {
             let (client, stack) = (&session.client, ctx.stack(stack));
-            warn_if_unpublished(client, &stack).await;
-            if !self.confirmation.yes {
-                self.confirm(&session, &stack).await?;
+            // The request to abandon the stack reports a missing stack.
+            if let Some(status) = find_stack(client, &stack).await? {
+                self.confirm(&session, &stack, &status).await?;
             }
             let send = async |client: &Client, request: &RequestId, stack: &StackName| {
                 let deletion = client.abandon_stack(request, stack, base.base_revision);
@@ -99,16 +99,40 @@ impl Abandon {
         outcome
     }
 
-    /// Asks a person. A script may go on unless the stack's generated secrets would be lost.
-    async fn confirm(&self, session: &Session, stack: &StackName) -> Outcome {
-        let Some(status) = find_stack(&session.client, stack).await? else {
+    /// Asks a person. A script may go on unless the stack's latest state or its generated secrets
+    /// would be lost.
+    async fn confirm(&self, session: &Session, stack: &StackName, status: &v1::Stack) -> Outcome {
+        let name = &stack.name;
+        let will_ask = !self.confirmation.yes && confirm::is_attended();
+        if let Some(publication) =
+            (status.publication.as_ref()).filter(|it| it.status != "published")
+            && !exports::has_receipt(&session.client, status).await
+        {
+            let fact = format!(
+                "the latest state of {stack} is not in its backend (publication: {}), and an \
+                 abandoned stack publishes nothing",
+                text::printable(&publication.status)
+            );
+            let advice = format!(
+                "wait until the state is published, or first run: anneal stack export {name} \
+                 --tfstate FILE --show-secrets"
+            );
+            if !may_hold_only_record(status, publication) {
+                output::warn(&fact);
+            } else if will_ask {
+                output::warn(&format!("{fact}\n  {advice}"));
+            } else {
+                let message = format!("{fact}; nothing was changed");
+                return Err(Failure::with_hint(message, advice));
+            }
+        }
+        if self.confirmation.yes {
             return Ok(());
-        };
-        if let Some(loss) = generated_secrets::loss(&session.client, stack, &status).await {
-            let name = &stack.name;
+        }
+        if let Some(loss) = exports::lost_secrets(&session.client, stack, status).await {
             let advice =
                 format!("to keep them, first run: anneal stack export {name} --show-secrets");
-            if !confirm::is_attended() {
+            if !will_ask {
                 return Err(Failure::with_hint(
                     format!("{loss}; nothing was changed"),
                     format!("{advice}\n  to discard them, pass --yes"),
@@ -116,7 +140,7 @@ impl Abandon {
             }
             output::warn(&format!("{loss}\n  {advice}"));
         }
-        if !confirm::is_attended() {
+        if !will_ask {
             return Ok(());
         }
         let question = format!("Stop managing stack {stack}, and keep its objects?");
@@ -124,18 +148,17 @@ impl Abandon {
     }
 }
 
-/// Warns if the stack publishes its state, but Terraform's backend lacks the latest state.
-async fn warn_if_unpublished(client: &Client, stack: &StackName) {
-    // The request to abandon the stack reports a missing stack or an unreachable cluster.
-    let shown = client.show_stack(stack, Read::default()).await.ok();
-    let publication = shown.and_then(|shown| shown.publication);
-    if let Some(publication) = publication.filter(|publication| publication.status != "published") {
-        output::note(&format!(
-            "warning: the latest state of {stack} is not in its backend (publication: {}), and an \
-             abandoned stack publishes nothing\n  before you apply with Terraform, check its plan \
-             for objects that already exist, and import them",
-            text::printable(&publication.status)
-        ));
+/// Returns whether `stack` may have objects that the state in its backend lacks.
+fn may_hold_only_record(stack: &v1::Stack, publication: &v1::Publication) -> bool {
+    let has_resources = stack.counts.as_ref().is_none_or(|counts| counts.total > 0);
+    match publication.status.as_str() {
+        // Abandoning the stack is the way to choose the state that someone else has written.
+        "published" | "conflict" => false,
+        // The stack keeps the lock from before its first action until it has written the state.
+        "locked" => false,
+        // A deletion adds no object, and an earlier `abandon` has already been accepted.
+        "waiting" | "pending" => has_resources && stack.status != "deleting",
+        _ => has_resources,
     }
 }
 
@@ -529,5 +552,38 @@ async fn note_report_limits(client: &Client, stack: &StackName, has_unrecorded_d
 pub(super) fn converged(reply: &v1::ChangeReply) -> Goal {
     Goal::Converged {
         revision: reply.revision,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_unwritten_state_with_objects_stops_an_abandon() {
+        let stops = |status: &str, publication: &str, total| {
+            let stack = v1::Stack {
+                status: status.to_owned(),
+                counts: Some(v1::Counts {
+                    total,
+                    ..Default::default()
+                }),
+                ..Default::default()
+            };
+            let publication = v1::Publication {
+                status: publication.to_owned(),
+                ..Default::default()
+            };
+            may_hold_only_record(&stack, &publication)
+        };
+        for publication in ["waiting", "pending", "failed", "of a later release"] {
+            assert!(stops("converged", publication, 1), "{publication}");
+            assert!(!stops("converged", publication, 0), "{publication}");
+        }
+        for publication in ["published", "conflict", "locked"] {
+            assert!(!stops("converged", publication, 1), "{publication}");
+        }
+        assert!(!stops("deleting", "pending", 1));
+        assert!(stops("deleting", "failed", 1));
     }
 }

@@ -424,7 +424,10 @@ fn actions_run_only_under_the_lock_of_an_unchanged_backend() {
     backend.stored().fails_to_unlock = true;
     cluster.project.write("c.tf", &thing("c", ""));
     fails(&["apply", "--yes"], "cannot publish");
-    anneal.ok(&["stack", "abandon", ROOT, "--wait"]);
+    let abandon = ["stack", "abandon", ROOT, "--wait"];
+    fails(&abandon, "not in its backend");
+    anneal.ok(&["stack", "export", ROOT, "--tfstate", "--show-secrets"]);
+    anneal.ok(&abandon);
     wait_for_alarm(&cluster, "state_lock_left", true);
     let audit = anneal.ok(&["cluster", "audit", "-o", "json"]).out;
     let lock = backend.stored().lock.take().unwrap();

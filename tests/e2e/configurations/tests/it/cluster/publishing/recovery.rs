@@ -34,6 +34,9 @@ fn lock_is_reported_as_left_only_if_new_settings_cannot_recover_it() {
             .fails(&["apply", "--yes"])
             .contains("cannot publish")
     );
+    let refusal = project.fails(&["stack", "abandon", ROOT, "--wait", "--yes"]);
+    assert!(refusal.contains("not in its backend"), "{refusal}");
+    project.ok(&["stack", "export", ROOT, "--tfstate", "--show-secrets"]);
     let warning = project.ok(&["stack", "abandon", ROOT, "--wait"]).err;
     let lock = backend.stored().lock.take().unwrap();
     let id = lock["ID"].as_str().unwrap();
