@@ -2,6 +2,7 @@
 //!
 //! This module changes no stack, and must not depend on applying.
 
+mod deletion_inputs;
 pub mod directory;
 pub(crate) mod edited_deletes;
 pub mod file;

@@ -5,9 +5,9 @@ use anneal_report::exit::{Failure, Outcome};
 use anneal_tf_workdir::identity::Choice;
 
 use super::directory::guard::check_backend_before_deletion;
-use super::edited_deletes;
 use super::protection::ProtectedResources;
 use super::request::PlanRequest;
+use super::{deletion_inputs, edited_deletes};
 use crate::context::Context;
 use crate::options::{ChangeOptions, CredentialOptions, TemplateInputs, TerraformOptions};
 use crate::select::stack_name::default_stack_name;
@@ -60,6 +60,9 @@ pub(crate) async fn open_deletion(
         // Elsewhere than in the state's directory, the inputs have selected that state.
         let has_inputs = !(inputs.parameters.is_empty() && inputs.environments.is_empty());
         if has_inputs && ctx.local_state.other_directory().is_none() {
+            if unnamed.is_some() {
+                deletion_inputs::check(ctx, session.cluster(), &stack, inputs).await?;
+            }
             ctx.warn(&format!(
                 "-p and -e are ignored, because a deletion uses the values with which stack {stack} \
                  was applied\n  to delete with another value, such as a new token, apply that value \

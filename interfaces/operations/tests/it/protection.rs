@@ -47,6 +47,51 @@ async fn destroy_warns_about_other_parameters_and_uses_the_applied_ones() {
     }
 }
 
+/// Returns a project whose stack was applied with `env=prod`, `size=2` and a hidden `token`.
+async fn production() -> Project {
+    let staging = ("staging.yaml", "parameters: { env: staging }");
+    let prod = ("prod.yaml", "parameters: { env: prod, size: 2.0 }");
+    let project = Project::deployed(&[("shop.yaml", SHOP), staging, prod]).await;
+    let values = [("env", "\"prod\""), ("size", "2"), ("token", "\"******\"")];
+    let parameters = values.map(|(name, json)| v1::ParameterValue {
+        name: name.to_owned(),
+        json: json.to_owned(),
+        hidden: name == "token",
+        given: true,
+    });
+    project.cluster.state().stacks[0].parameters = parameters.into();
+    project
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn destroy_refuses_the_parameters_of_another_deployment() {
+    let destroy = || argument("shop.yaml").yes();
+    for arguments in [
+        destroy().parameter("env=staging"),
+        destroy().parameter("size=3"),
+        destroy().with(|it| it.change.inputs.environments.push("staging.yaml".into())),
+    ] {
+        let project = production().await;
+        assert_fails(project.destroy(arguments).await, "with another value");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn destroy_accepts_equal_or_hidden_parameters_and_any_for_a_named_stack() {
+    let destroy = || argument("shop.yaml").yes();
+    for arguments in [
+        destroy().with(|it| it.change.inputs.environments.push("prod.yaml".into())),
+        destroy().parameter("env=prod").parameter("token=renewed"),
+        destroy().parameter("env=staging").stack("shop"),
+    ] {
+        let project = production().await;
+        project
+            .cluster
+            .script([plan("p1", &["delete data"]), COMMIT]);
+        project.destroy(arguments).await.unwrap();
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn second_build_directory_selects_the_stack_and_can_protect_it() {
     let first = Project::deployed(&[("shop.yaml", SHOP)]).await;
