@@ -86,6 +86,8 @@ impl<'a> Sources<'a> {
     /// Returns an error if the template declares a parameter with one of the reserved names. The
     /// stored values are later compared with the other stack's current outputs. A user who could
     /// set these parameters could guess any stack's output and learn whether the guess was right.
+    ///
+    /// Also fails if the template reads all outputs of a stack, and the user may not read some.
     pub(super) fn store(
         &self,
         values: &mut ParameterValues,
@@ -97,6 +99,14 @@ impl<'a> Sources<'a> {
         }
         if let Self::Current { read, .. } = self {
             for (reference, source) in read.borrow().iter() {
+                if source.uses_all()
+                    && let Ok(Some(omission)) = source.use_all()
+                {
+                    return Err(SubmitError::Argument(format!(
+                        "the template reads all outputs of {reference}, but {omission}. Name each \
+                         output that the template needs"
+                    )));
+                }
                 source.store(reference, values);
             }
         } else {

@@ -287,6 +287,14 @@ impl<'a> SourceStacks<'a> {
         if usage.is_whole
             && let Some(warning) = source.use_all()?
         {
+            // `try`, `lookup` and loops would take a withheld output for one that does not exist.
+            // A destroy deploys no value.
+            let usage = self.analyze(request, Usage::through_locals);
+            for name in source.outputs().keys() {
+                if usage.needs(name) && !self.configuration.destroy {
+                    source.use_output(name)?;
+                }
+            }
             self.warn(Diagnostic::warning(warning), request);
         }
         Ok(())

@@ -7,12 +7,20 @@ use anneal_tf_syntax::{Body, Expr, ExprKind, Ident, StepKind, Traversal, parse_f
 
 const TYPE: &str = "terraform_remote_state";
 
+/// The functions whose result holds every value of an object. `keys` and `length` are missing,
+/// because they often only test whether one output exists.
+const ENUMERATING_FUNCTIONS: [&str; 3] = ["jsonencode", "values", "yamlencode"];
+
 /// The outputs that the expressions of a module refer to.
 #[derive(Default)]
 pub(super) struct Usage {
     pub(super) names: BTreeSet<String>,
     /// Whether an expression uses the `outputs` object as a whole, instead of a named output.
     pub(super) is_whole: bool,
+    /// The literal keys of the `lookup` calls on the `outputs` object.
+    pub(super) looked_up: BTreeSet<String>,
+    /// Whether the value of an expression is sure to depend on every output.
+    pub(super) needs_all: bool,
 }
 
 /// The expressions that stand for a data source's outputs.
@@ -21,6 +29,17 @@ struct Subject<'a> {
     name: &'a str,
     /// The locals whose value is exactly the `outputs` object.
     aliases: BTreeSet<&'a str>,
+}
+
+impl Subject<'_> {
+    /// Returns whether `expr` is exactly the `outputs` object, or one of its aliases.
+    fn is(&self, expr: &Expr) -> bool {
+        is_outputs(expr, self.name)
+            || matches!(expr.kind(), ExprKind::Traversal(it)
+                if it.root.as_str() == "local"
+                    && it.steps.len() == 1
+                    && it.attr(0).is_some_and(|name| self.aliases.contains(name)))
+    }
 }
 
 impl Usage {
@@ -43,7 +62,7 @@ impl Usage {
         for source in &module.sources {
             let text = source.text();
             if text.contains(TYPE) || subject.aliases.iter().any(|alias| text.contains(alias)) {
-                usage.add_body(&parse_file(source).0, subject, false, false);
+                usage.add_body(&parse_file(source).0, subject, false, "");
             }
         }
         usage
@@ -52,17 +71,25 @@ impl Usage {
     pub(super) fn merge(&mut self, mut other: Self) {
         self.names.append(&mut other.names);
         self.is_whole |= other.is_whole;
+        self.looked_up.append(&mut other.looked_up);
+        self.needs_all |= other.needs_all;
     }
 
     /// Records the references to `subject` in `body` and its nested blocks. Set `is_inside` within
-    /// the data source's own block, where `self` also refers to the data source.
-    fn add_body(&mut self, body: &Body, subject: &Subject<'_>, is_inside: bool, is_locals: bool) {
+    /// the data source's own block, where `self` also refers to the data source. `kind` is the type
+    /// of the block that has `body`.
+    fn add_body(&mut self, body: &Body, subject: &Subject<'_>, is_inside: bool, kind: &str) {
         let content = body.content(|_| None, &mut Vec::new());
         let is_alias = |name: &str| subject.aliases.contains(name);
         for attribute in &content.attributes {
-            if is_locals && is_alias(attribute.name.as_str()) {
+            let name = attribute.name.as_str();
+            if kind == "locals" && is_alias(name) {
                 continue;
             }
+            // The receiver of a local or of a module's variable may use any part of the object.
+            let is_passed_on = kind == "locals" || (kind == "module" && name != "for_each");
+            self.needs_all |= !is_passed_on && subject.is(&attribute.expr);
+            attribute.expr.walk(&mut |expr| self.add_use(expr, subject));
             for traversal in attribute.expr.traversals() {
                 match traversal.root.as_str() {
                     "local" if traversal.attr(0).is_some_and(is_alias) => {
@@ -80,9 +107,36 @@ impl Usage {
         for block in &content.blocks {
             let labels = block.labels.iter().map(Ident::as_str);
             let is_own = labels.eq([TYPE, subject.name]);
-            let is_locals = block.kind.as_str() == "locals";
-            self.add_body(&block.body, subject, is_inside || is_own, is_locals);
+            self.add_body(
+                &block.body,
+                subject,
+                is_inside || is_own,
+                block.kind.as_str(),
+            );
         }
+    }
+
+    /// Records what `expr` needs if it operates directly on the `outputs` object.
+    fn add_use(&mut self, expr: &Expr, subject: &Subject<'_>) {
+        match expr.kind() {
+            ExprKind::For(it) if it.condition.is_none() && subject.is(&it.collection) => {
+                self.needs_all = true;
+            }
+            ExprKind::Call(call) if call.args.first().is_some_and(|it| subject.is(it)) => {
+                match (call.name.as_str(), call.args.get(1).map(Expr::kind)) {
+                    ("lookup", Some(ExprKind::String(key))) => {
+                        self.looked_up.insert(key.to_string());
+                    }
+                    (function, _) => self.needs_all |= ENUMERATING_FUNCTIONS.contains(&function),
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns whether the configuration is sure to read the output `name`.
+    pub(super) fn needs(&self, name: &str) -> bool {
+        self.needs_all || self.names.contains(name) || self.looked_up.contains(name)
     }
 
     /// `at` is the index of the step that selects the `outputs` object.

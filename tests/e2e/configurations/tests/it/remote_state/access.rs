@@ -108,11 +108,43 @@ fn viewer_of_the_source_reads_only_outputs_that_are_not_sensitive() {
     for args in PLANS {
         assert_contains(&text(&viewer, args, 1), "is sensitive");
     }
+}
 
-    project.edit("outputs.password", "outputs");
-    let plan = text(&viewer, &["plan", "-o", "terraform-json"], 0);
-    assert_contains(&plan, "are left out (password)");
-    assert!(!plan.contains(PASSWORD), "{plan}");
+#[test]
+fn whole_map_of_outputs_hides_no_output_that_a_viewer_needs() {
+    let project = readers_of("cidr");
+    apply_net(&project);
+    let viewer = with_token(
+        &project,
+        "--role operator --namespace default --viewer-of shared",
+    );
+    let plan = |input: &str, code| {
+        let source = format!(
+            "locals {{ net = data.terraform_remote_state.net.outputs }}\n\
+             resource \"terraform_data\" \"whole\" {{ input = {input} }}"
+        );
+        project.write("whole.tf", &source);
+        text(&viewer, &["plan", "-o", "terraform-json"], code)
+    };
+    for input in [
+        "local.net",
+        "data.terraform_remote_state.net.outputs",
+        "try(local.net.password, \"none\")",
+        "lookup(local.net, \"password\", \"none\")",
+        "jsonencode(local.net)",
+        "[for value in local.net : value]",
+    ] {
+        assert_contains(&plan(input, 1), "is sensitive");
+    }
+    for input in ["local.net.cidr", "lookup(local.net, \"cidr\", \"none\")"] {
+        let plan = plan(input, 0);
+        assert_contains(&plan, "are left out (password)");
+        assert!(!plan.contains(PASSWORD), "{plan}");
+    }
+
+    project.write("../web.yaml", &TEMPLATE.replace("outputs, cidr", "outputs"));
+    assert_contains(&text(&viewer, PLANS[1], 1), "reads all outputs");
+    project.ok(PLANS[1]);
 }
 
 #[test]
