@@ -253,10 +253,11 @@ async fn update_with_an_unknown_outcome_is_retried_only_if_that_is_safe() {
         ("PATCH", json!({"read": null}), false),
         ("PUT", json!({"read": null}), true),
         ("POST", json!({}), true),
+        // The retry would carry another key.
         (
             "POST",
             json!({"read": null, "idempotency_header": "idempotency-key"}),
-            true,
+            false,
         ),
     ] {
         *site.lock().unwrap() = FakeSite::default();
