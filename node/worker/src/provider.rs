@@ -29,6 +29,8 @@ use super::{scope::WorkerScope, types::coerce_properties};
 /// Delay before a call is repeated if the worker reports that the step is still pending, and does
 /// not specify a delay.
 const DEFAULT_POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// The `retry_after_ms` of a permanent failure whose call is repeated only at a user's request.
+const RETRY_NEVER_MS: u64 = u64::MAX;
 
 /// The outgoing messages and pending calls of one worker.
 pub struct WorkerCalls {
@@ -480,12 +482,15 @@ fn decode_failure(ctx: &CallContext, failure: proto::Failure) -> Failure {
         }
         (failure::Effect::Unknown, _) => FailureEffect::Unknown,
     };
-    let wait = Duration::from_millis(failure.retry_after_ms);
-    Failure {
+    let decoded = Failure {
         verdict,
         ..Failure::nothing_done(class, failure.message)
+    };
+    if class == FailureClass::Permanent && failure.retry_after_ms == RETRY_NEVER_MS {
+        return decoded.without_retry();
     }
-    .after((!wait.is_zero()).then_some(wait))
+    let wait = Duration::from_millis(failure.retry_after_ms);
+    decoded.after((!wait.is_zero()).then_some(wait))
 }
 
 fn unexpected_response(action: Action) -> Failure {

@@ -321,8 +321,9 @@ fn classify(
         }
         // The retry of an update that could not be repeated would find nothing to change, and succeed.
         Action::Update if failure.partially_applied && is_plugin_call(state, id) => failure.class,
+        // A worker that cannot read its object also reports "no effect" if it cannot tell.
         Action::Update | Action::Delete
-            if !failure.before_effect
+            if (!failure.before_effect || state.is_worker_call(id))
                 && state.has(Feature::UnrepeatableCalls)
                 && !is_plugin_type(state.type_name_of(id)) =>
         {
