@@ -250,23 +250,44 @@ impl FlowHandle {
         if stack.settled_revision == stack.revision || stack.action == "rollback" {
             return Ok(false);
         }
-        let (mut to, base) = (None, Some(stack.revision));
-        if stack.counts.is_some_and(|counts| counts.in_flight > 0) {
-            self.interrupt_steps().await?;
-            // If the interrupted steps completed the run, the default target is the run itself.
-            if self.status().await?.settled_revision == stack.revision {
-                to = Some(stack.settled_revision);
+        let has_running_steps = stack.counts.is_some_and(|counts| counts.in_flight > 0);
+        if stack.status == "converging" || has_running_steps {
+            let paused_at = self.interrupt_steps().await?;
+            // The flow's program may have seen such a run succeed, and exited.
+            if self.has_completed_before(stack.revision, paused_at).await? {
+                self.client.resume(&RequestId::fresh(), &self.stack).await?;
+                return Ok(false);
             }
         }
-        self.client
-            .rollback(&RequestId::fresh(), &self.stack, to, base)
-            .await?;
+        let base = Some(stack.revision);
+        let request = RequestId::fresh();
+        let reply = self.client.rollback(&request, &self.stack, None, base);
+        // The default target is the run itself if the interrupted steps have completed the run, or
+        // if the run has resumed a flow that never completed.
+        if !reply.await?.changed {
+            let to = Some(stack.settled_revision);
+            self.client
+                .rollback(&RequestId::fresh(), &self.stack, to, base)
+                .await?;
+        }
         Ok(true)
     }
 
+    /// Returns whether `revision` converged before the log entry `index`.
+    async fn has_completed_before(&self, revision: u64, index: u64) -> Result<bool, Error> {
+        let events = self
+            .client
+            .newest_events(&self.stack, MAX_EVENTS_AFTER_ANNOUNCEMENT)
+            .await?;
+        let mut recent = events
+            .iter()
+            .take_while(|event| event.revision >= revision && event.kind != "revised");
+        Ok(recent.any(|event| event.kind == "converged" && event.index < index))
+    }
+
     /// Pauses the workflow and cancels its running steps. Call this before a rollback, which would
-    /// otherwise wait for those steps to finish.
-    async fn interrupt_steps(&self) -> Result<(), Error> {
+    /// otherwise wait for those steps to finish. Returns the log index of the pause.
+    async fn interrupt_steps(&self) -> Result<u64, Error> {
         let inbox = ResourceName::new(self.stack.clone(), "");
         let request = RequestId::fresh();
         let announced = self
@@ -282,7 +303,7 @@ impl FlowHandle {
         let reply = self.client.cancel(&request, &self.stack, false).await?;
         let mut follow = self.client.follow(&self.stack, Goal::Quiet, reply.index);
         follow.to_end(Some(INTERRUPT_TIMEOUT)).await?;
-        Ok(())
+        Ok(reply.index)
     }
 
     /// Sends a signal, which is stored until the flow waits for it.

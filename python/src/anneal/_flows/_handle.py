@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from anneal import _loop
 from anneal._errors import ClusterError, FlowCancelled, StepFailed
 from anneal._ownership import cluster_for
-from anneal._stacks._cancellation import announce_rollback
+from anneal._stacks._cancellation import announce_rollback, has_completed_before
 from anneal._stacks._map_template import step_types
 from anneal._stacks._signals import send_signal
 from anneal._stacks._stack import CONFLICTS, StackClient, author, request_id
@@ -149,21 +149,24 @@ class FlowHandle:
         return Completion(stack)
 
     def _request_cancel(self, *, undo: bool) -> bool:
+        paused_at = 0
         for _ in range(_MAX_CANCEL_CONFLICTS):
             snapshot = self._stack().show()
             # Rolling back a settled revision would undo a run that has succeeded.
             if snapshot.settled_revision == snapshot.revision:
+                if paused_at:
+                    self.resume()
                 return False
             try:
                 if not undo:
                     self._change("Cancel", api.CancelRequest)
                 elif snapshot.action != "rollback":
-                    self._interrupt_steps()
-                    # A named revision would also undo earlier runs. It is needed only if the interrupted steps have
-                    # completed this run, which then is the default target.
-                    has_completed = self._stack().show().settled_revision == snapshot.revision
-                    target = snapshot.settled_revision if has_completed else None
-                    self._change("Rollback", api.RollbackRequest, to_revision=target, base_revision=snapshot.revision)
+                    if snapshot.status == "converging" or self._has_running_steps():
+                        paused_at = self._interrupt_steps()
+                        # The flow's script may have seen such a run succeed, and exited.
+                        if has_completed_before(self._stack(), snapshot.revision, paused_at):
+                            continue
+                    self._roll_back(snapshot)
             except ClusterError as error:
                 if error.reason not in CONFLICTS:
                     raise
@@ -171,24 +174,30 @@ class FlowHandle:
             return True
         raise ClusterError(f"cannot cancel flow {self.name} while it keeps changing: call cancel(undo=False) first")
 
-    def _interrupt_steps(self) -> None:
-        """Cancel the running steps, which a rollback alone would let finish. The flow is paused until the rollback."""
-        if self._has_running_steps():
-            announce_rollback(self._stack())
-            self._change("Cancel", api.CancelRequest)
-            deadline = time.monotonic() + _INTERRUPT_SECONDS
-            while self._has_running_steps() and time.monotonic() < deadline:
-                time.sleep(_INTERRUPT_POLL_SECONDS)
+    def _interrupt_steps(self) -> int:
+        """Pause the flow and cancel its running steps, which a rollback alone would let finish. Return the pause's log index."""
+        announce_rollback(self._stack())
+        reply = self._change("Cancel", api.CancelRequest)
+        deadline = time.monotonic() + _INTERRUPT_SECONDS
+        while self._has_running_steps() and time.monotonic() < deadline:
+            time.sleep(_INTERRUPT_POLL_SECONDS)
+        return int(reply.index)
+
+    def _roll_back(self, snapshot: Any) -> None:
+        # The default target is the run itself if the interrupted steps have completed the run, or if the run has resumed a flow
+        # that never completed. A revision is named only then, because that also undoes earlier runs that have failed.
+        if not self._change("Rollback", api.RollbackRequest, base_revision=snapshot.revision).changed:
+            self._change("Rollback", api.RollbackRequest, to_revision=snapshot.settled_revision, base_revision=snapshot.revision)
 
     def _has_running_steps(self) -> bool:
         return any(resource.action for resource in self._stack().resources(phases=["in_flight"]))
 
-    def _change(self, method: str, message: Any, **fields: Any) -> None:
+    def _change(self, method: str, message: Any, **fields: Any) -> Any:
         stack = self._stack()
         if "by" in message.DESCRIPTOR.fields_by_name:
             fields["by"] = author()
         request = message(request_id=request_id(), namespace=stack.namespace, name=self.name, **fields)
-        stack.cluster.call(f"/anneal.v1.Stacks/{method}", request)
+        return stack.cluster.call(f"/anneal.v1.Stacks/{method}", request)
 
 
 def _is_waiting(resource: Any) -> bool:

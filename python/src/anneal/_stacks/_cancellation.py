@@ -36,6 +36,12 @@ def announced_rollback(stack: StackClient) -> int | None:
     return next((int(event.index) for event in events if is_announcement(event)), None)
 
 
+def has_completed_before(stack: StackClient, revision: int, index: int) -> bool:
+    """Return whether a revision converged before the log entry `index`."""
+    events = itertools.takewhile(lambda event: event.revision >= revision and event.kind != "revised", stack.recent_events())
+    return any(event.kind == "converged" and event.index < index for event in events)
+
+
 def is_announcement(event: Any) -> bool:
     """Return whether an event announces a rollback."""
     return event.kind == "signalled" and not event.resource and event.arguments.get("id") == _SIGNAL_ID
