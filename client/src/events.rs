@@ -69,6 +69,28 @@ impl Client {
         Ok(reply.await?.events)
     }
 
+    /// Returns up to `limit` events of a resource and of its stack, newest first.
+    pub(crate) async fn newest_resource_events(
+        &self,
+        stack: &StackName,
+        resource: &str,
+        limit: u32,
+    ) -> Result<Vec<v1::Event>, crate::Error> {
+        let request = v1::ListEventsRequest {
+            stack: Some(stack.reference(Read::default())),
+            resource: resource.to_owned(),
+            with_stack: true,
+            page_size: limit,
+            newest_first: true,
+            ..Default::default()
+        };
+        let reply = self.read(|channel| {
+            let request = request.clone();
+            async move { events_stub(channel).list(request).await }
+        });
+        Ok(reply.await?.events)
+    }
+
     /// Streams a stack's events in order, without gaps or duplicates, even if members fail.
     ///
     /// With `snapshots`, the stream also yields the stack whenever its status or resource counts

@@ -3,11 +3,13 @@
 //! This module does not manage the gRPC stream to the cluster, and writes only a step's progress
 //! messages to that stream.
 
+mod probe;
+
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
     fmt,
     panic::AssertUnwindSafe,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -23,6 +25,7 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{
     Context, Failed,
+    history::{Finding, HistorySource},
     session::OutboundSender,
     step::{StepFunctions, StepInput},
 };
@@ -37,6 +40,10 @@ const PROVISIONAL_LEASE: Duration = Duration::from_secs(2);
 /// Name of the resource attribute through which a template reads a step's whole return value. Each
 /// field of that value is also available as an attribute of its own.
 const RESULT_ATTRIBUTE: &str = "result";
+/// The `retry_after_ms` of a permanent failure whose call is repeated only at a user's request.
+const RETRY_NEVER_MS: u64 = u64::MAX;
+/// Delay between announcing a finding and running the create. The cluster accepts no shorter delay.
+const ANNOUNCEMENT_DELAY: Duration = Duration::from_millis(100);
 
 /// Runs a worker's steps and caches the results of their calls.
 pub(super) struct CallExecutor {
@@ -44,6 +51,7 @@ pub(super) struct CallExecutor {
     /// Expiry time of the worker's lease. Running calls are aborted when the lease expires.
     lease: watch::Sender<Instant>,
     cache: Mutex<CallCache>,
+    history: HistorySource,
 }
 
 /// Recent calls that change an object, indexed by idempotency key. A repeated request reuses the
@@ -53,12 +61,24 @@ struct CallCache {
     by_key: HashMap<String, CachedCall>,
     /// The keys of `by_key` in insertion order, so that a full cache can evict its oldest call.
     keys: VecDeque<String>,
+    /// Failures that came too late for their calls, oldest first.
+    late_failures: VecDeque<LateFailure>,
+}
+
+/// The failure of an update or a delete that must not be repeated, and for which the cluster had
+/// stopped waiting. The cluster retries such a call with a new key, and then receives this failure.
+struct LateFailure {
+    instance: String,
+    action: Action,
+    failure: proto::Failure,
 }
 
 #[derive(Clone)]
 struct CachedCall {
     ctx: Context,
     result: watch::Receiver<Option<Answer>>,
+    /// Whether this or an earlier attempt has got a finding from the `read` before the create.
+    has_finding: bool,
 }
 
 /// The reason why a step's function did not return.
@@ -88,12 +108,17 @@ impl CachedCall {
 }
 
 impl CallExecutor {
-    pub(super) fn new(steps: BTreeMap<String, StepFunctions>) -> Self {
+    pub(super) fn new(steps: BTreeMap<String, StepFunctions>, history: HistorySource) -> Self {
         Self {
             steps,
             lease: watch::Sender::new(Instant::now()),
             cache: Mutex::default(),
+            history,
         }
+    }
+
+    fn cache(&self) -> MutexGuard<'_, CallCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn renew_lease(&self, expiry: Instant) {
@@ -120,21 +145,36 @@ impl CallExecutor {
             is_expired
         });
         let ctx = Context::new(call.clone(), outbound);
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
-        let previous = cache.by_key.get(&call.key).cloned();
         if call.action() == Action::Look {
-            drop(cache);
+            let previous = self.cache().by_key.get(&call.key).cloned();
             let previous = previous.filter(|_| call.lost() != Action::Unspecified);
             let read_ctx = ctx.clone();
             return (ctx, Box::pin(self.read(call, read_ctx, previous)));
         }
+        self.run_once(call, ctx)
+    }
+
+    /// Starts a create, an update or a delete, unless a call with the same key has succeeded or is
+    /// still running.
+    fn run_once(
+        self: Arc<Self>,
+        call: proto::Call,
+        ctx: Context,
+    ) -> (Context, BoxFuture<'static, Answer>) {
+        let mut cache = self.cache();
+        if let Some(late) = cache.take_late_failure(&call) {
+            return (ctx, Box::pin(std::future::ready(Answer::Failure(late))));
+        }
+        let previous = cache.by_key.get(&call.key).cloned();
+        let has_finding = previous.as_ref().is_some_and(|it| it.has_finding);
         if let Some(previous) = previous.filter(|previous| !previous.has_failed()) {
             return (previous.ctx.clone(), Box::pin(previous.wait()));
         }
-        let (result_sender, expiry) = watch::channel(None);
+        let (result_sender, result) = watch::channel(None);
         let cached = CachedCall {
             ctx: ctx.clone(),
-            result: expiry,
+            result,
+            has_finding,
         };
         cache.insert(call.key.clone(), cached);
         drop(cache);
@@ -161,24 +201,37 @@ impl CallExecutor {
         };
         let given = step_input(&call);
         let deadline = deadline_of(&call);
-        // Whether `read` can show what the call has done. An object that was there before a create,
-        // or may have been, shows nothing.
-        let mut is_verifiable = step.read.is_some();
+        let has_read = step.read.is_some();
+        // Whether the cluster should call `read` after a failure. An object that was there before a
+        // create, or may have been, shows nothing.
+        let mut is_probed = has_read;
         let mut may_be_adopted = false;
         if let (Some(read), Action::Create) = (&step.read, call.action()) {
             let before = async { read(ctx.clone(), given.clone()).await };
-            is_verifiable = match self.run_with_deadline(deadline, before).await {
-                Ok(Ok(found)) => found.is_none(),
+            let finding = match self.run_with_deadline(deadline, before).await {
+                Ok(Ok(None)) => Finding::Absent,
+                Ok(Ok(Some(_))) => Finding::Present,
                 // `read` may depend on the step, for example on a service that the step starts.
-                Ok(Err(_)) | Err(Abort::Panicked(_)) => false,
+                Ok(Err(_)) | Err(Abort::Panicked(_)) => Finding::Unreadable,
                 Err(abort) => return failure(Failed::try_again(abort), Effect::None),
             };
-            let spares_existing =
-                step.undo.is_some() && !step.undoes_existing && !step.schema.stateless;
-            may_be_adopted = spares_existing && !is_verifiable;
-            // Only the create's own use of the key makes the create safe to repeat.
-            ctx.take_key_use();
+            // The cluster stores this answer as an event, which outlives a crash during the create.
+            // A probe that repeats the create has already read that event.
+            let is_first = self.cache().note_finding(&call.key);
+            if let Some(announcement) = finding.announcement(&call.key)
+                && is_first
+                && call.lost() == Action::Unspecified
+            {
+                return failure(
+                    Failed::pending(announcement, ANNOUNCEMENT_DELAY),
+                    Effect::None,
+                );
+            }
+            is_probed = finding == Finding::Absent;
+            may_be_adopted = step.spares_existing() && !is_probed;
         }
+        // Only the use of the key by the step's own function makes that function safe to repeat.
+        ctx.forget_key_use();
         let future = async {
             Ok(match call.action() {
                 Action::Delete => {
@@ -198,19 +251,29 @@ impl CallExecutor {
             })
         };
         let ended = self.run_with_deadline(deadline, future).await;
-        let is_repeatable = is_verifiable || ctx.take_key_use();
+        // `read` shows whether an object exists, but not how far an update has got.
+        let is_verifiable = is_probed && call.action() != Action::Update;
+        // An update or a delete gets a new key after a probe, which also follows a timeout.
+        let is_timed_out = matches!(ended, Err(Abort::TimedOut));
+        let keeps_key = call.action() == Action::Create || !(is_probed || is_timed_out);
+        let is_repeatable = is_verifiable || (keeps_key && ctx.has_used_key());
         let mut failed = match ended {
             Ok(Ok(answer)) => return answer,
             Ok(Err(failed)) => failed,
             // An expired lease is recovered like a crash.
             Err(abort @ Abort::LeaseExpired) => return unknown_outcome(abort),
-            Err(abort) if is_verifiable || (is_repeatable && step.read.is_none()) => {
+            Err(abort) if is_verifiable => return unknown_outcome(abort),
+            Err(abort) if is_repeatable && call.action() == Action::Create && !has_read => {
                 return unknown_outcome(abort);
             }
             Err(abort) => Failed::in_doubt(abort),
         };
         if !is_repeatable {
             failed = failed.without_blind_retry();
+            // Without `read`, the type's policy already ends the retries of a create or an update.
+            if !failed.is_transient && (has_read || call.action() == Action::Delete) {
+                failed = failed.after(Duration::from_millis(RETRY_NEVER_MS));
+            }
         }
         let partial_result = ctx.take_partial_result();
         if let (Some(left), Action::Create) = (partial_result, call.action()) {
@@ -228,88 +291,11 @@ impl CallExecutor {
         // The call failed, but may already have changed the object. `Effect::Unknown` makes the
         // cluster check by calling the step's `read` function. If no check is possible, report
         // `Effect::None`.
-        if is_verifiable {
+        if is_probed {
             failure(failed, Effect::Unknown)
         } else {
             failure(failed, Effect::None)
         }
-    }
-
-    /// Handles the cluster's request to read an object's current state.
-    ///
-    /// The cluster also reads an object when the result of an operation was lost. If this worker
-    /// ran that operation, `previous` holds the cached result. A successful result is returned
-    /// without reading the object.
-    async fn read(
-        self: Arc<Self>,
-        call: proto::Call,
-        ctx: Context,
-        previous: Option<CachedCall>,
-    ) -> Answer {
-        if let Some(previous) = previous {
-            // The cluster never received this result. Resend the result unless the call failed.
-            match previous.wait().await {
-                // Neither `read` nor another attempt can safely settle such a create.
-                Answer::Failure(failure)
-                    if call.lost() == Action::Create
-                        && failure.class() == Class::Permanent
-                        && failure.effect() == Effect::None =>
-                {
-                    return Answer::Failure(proto::Failure {
-                        cannot_tell: true,
-                        ..failure
-                    });
-                }
-                Answer::Failure(_) => {}
-                result => return result,
-            }
-        }
-        let step = match self.step(&call) {
-            Ok(step) => step,
-            Err(unknown) => return failure(unknown, Effect::None),
-        };
-        let given = step_input(&call);
-        let (arguments, known) = (given.arguments.clone(), given.result.clone());
-        let found = match &step.read {
-            Some(read) => match self
-                .run_with_deadline(deadline_of(&call), read(ctx, given))
-                .await
-            {
-                Ok(Ok(found)) => found,
-                Ok(Err(failed)) => return failure(failed, Effect::Unknown),
-                Err(abort) => return unknown_outcome(abort),
-            },
-            None if call.lost() != Action::Create => Some(known),
-            None if step.holds_when_lost => {
-                let failed = Failed::give_up(
-                    "the outcome of the interrupted call is unknown; an operator must resolve it",
-                );
-                return match failure(failed, Effect::Unknown) {
-                    Answer::Failure(failure) => Answer::Failure(proto::Failure {
-                        cannot_tell: true,
-                        ..failure
-                    }),
-                    other => other,
-                };
-            }
-            None => None,
-        };
-        let Some(found) = found else {
-            return Answer::Absent(proto::Absent {});
-        };
-        let mut found = success(step, found);
-        if call.lost() == Action::Update
-            && let Some(property) = arguments.as_object().and_then(|all| all.keys().next())
-        {
-            // An update was interrupted, and may not have taken effect. To make the cluster repeat
-            // the update, pretend that a property has drifted. Any property will do, so use the
-            // first.
-            found.differences.push(proto::Difference {
-                property: property.clone(),
-                ..proto::Difference::default()
-            });
-        }
-        Answer::Made(found)
     }
 
     /// Runs a step's `future`. Returns an error if the step panics, the call times out, or
@@ -334,6 +320,33 @@ impl CallExecutor {
 }
 
 impl CallCache {
+    /// Returns whether this is the first finding for the create with this key.
+    fn note_finding(&mut self, key: &str) -> bool {
+        let cached = self.by_key.get_mut(key);
+        cached.is_some_and(|cached| !std::mem::replace(&mut cached.has_finding, true))
+    }
+
+    fn keep_late_failure(&mut self, probe: &proto::Call, failure: proto::Failure) {
+        self.late_failures
+            .retain(|late| late.instance != probe.instance);
+        if self.late_failures.len() == MAX_CACHED_CALLS {
+            self.late_failures.pop_front();
+        }
+        self.late_failures.push_back(LateFailure {
+            instance: probe.instance.clone(),
+            action: probe.lost(),
+            failure,
+        });
+    }
+
+    /// Returns the late failure that answers `call`. Any other call on the object discards it.
+    fn take_late_failure(&mut self, call: &proto::Call) -> Option<proto::Failure> {
+        let mut failures = self.late_failures.iter();
+        let position = failures.position(|late| late.instance == call.instance)?;
+        let late = self.late_failures.remove(position)?;
+        (late.action == call.action()).then_some(late.failure)
+    }
+
     fn insert(&mut self, key: String, call: CachedCall) {
         if self.by_key.insert(key.clone(), call).is_none() {
             self.keys.push_back(key);

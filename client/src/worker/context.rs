@@ -47,9 +47,11 @@ impl Context {
         }
     }
 
-    /// Returns the idempotency key, which stays the same when an operation is retried. Pass it to
-    /// external services that deduplicate requests. A call that has used the key, or
-    /// [`Self::object`], counts as safe to repeat.
+    /// Returns the idempotency key. Pass it to external services that deduplicate requests.
+    ///
+    /// The key stays the same when an operation is retried, except for an update or an undo that
+    /// Anneal has had to probe. While the key stays the same, a call that has used the key or
+    /// [`Self::object`] counts as safe to repeat.
     pub fn key(&self) -> &str {
         self.inner.is_key_used.store(true, Ordering::Relaxed);
         &self.inner.call.key
@@ -119,10 +121,13 @@ impl Context {
         self.inner.cancelled.send_replace(true);
     }
 
-    /// Returns whether the key or the object's identifier was used since the previous call of this
-    /// method.
-    pub(super) fn take_key_use(&self) -> bool {
-        self.inner.is_key_used.swap(false, Ordering::Relaxed)
+    /// Returns whether the key or the object's identifier was used since [`Self::forget_key_use`].
+    pub(super) fn has_used_key(&self) -> bool {
+        self.inner.is_key_used.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn forget_key_use(&self) {
+        self.inner.is_key_used.store(false, Ordering::Relaxed);
     }
 
     pub(super) fn take_partial_result(&self) -> Option<Value> {

@@ -20,6 +20,7 @@
 //!     let number = SHOP.bill(ctx.key(), &order.customer, order.amount).await?;
 //!     Ok(Invoice { number })
 //! })
+//! .repeat_when_lost()
 //! .undo(|_, invoice| async move { Ok(SHOP.void(invoice.number).await?) });
 //!
 //! let client = Client::connect("127.0.0.1:7400,127.0.0.1:7401")?;
@@ -35,14 +36,16 @@
 //!
 //! A `Step` runs once for each operation, even if the connection drops in the meantime. If the
 //! worker process dies, the outcome of its calls is unknown: Anneal calls the step's `read`
-//! function if there is one, and otherwise runs the step again with the same [`Context::key`]. A
-//! call that times out, or whose worker loses its lease, is dropped at its next `await`. After a
-//! timeout, a panic or an I/O error, a call is retried only if that is [safe](Failed).
+//! function if there is one. Otherwise Anneal runs the step again with the same [`Context::key`],
+//! either at the next apply or, with [`Step::repeat_when_lost`], at once. A call that times out, or
+//! whose worker loses its lease, is dropped at its next `await`. After a timeout, a panic or an I/O
+//! error, a call is retried only if that is [safe](Failed).
 
 mod arguments;
 mod calls;
 mod context;
 mod failed;
+mod history;
 mod session;
 mod step;
 

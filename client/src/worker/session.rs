@@ -19,7 +19,7 @@ use tokio::{
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Streaming;
 
-use super::{Context, calls::CallExecutor, step::StepFunctions};
+use super::{Context, calls::CallExecutor, history, step::StepFunctions};
 use crate::{
     Client, Error,
     call::{ResponseTimeout, SideEffect},
@@ -59,10 +59,11 @@ impl Session {
         steps: BTreeMap<String, StepFunctions>,
         leaving: watch::Receiver<bool>,
     ) -> Self {
+        let calls = CallExecutor::new(steps, history::source(client.clone()));
         Self {
             client,
             hello,
-            calls: Arc::new(CallExecutor::new(steps)),
+            calls: Arc::new(calls),
             leaving,
             running: JoinSet::new(),
         }

@@ -33,10 +33,18 @@ pub struct Step<Arguments, Made> {
     _types: PhantomData<fn(Arguments) -> Made>,
 }
 
+/// What happens to an interrupted create whose outcome `read` cannot show.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum WhenLost {
+    RepeatOnRequest,
+    Repeat,
+    Hold,
+}
+
 pub(super) struct StepFunctions {
     pub(super) schema: proto::Type,
     pub(super) secret: Vec<String>,
-    pub(super) holds_when_lost: bool,
+    pub(super) when_lost: WhenLost,
     pub(super) undoes_existing: bool,
     pub(super) create: StepFunction<Value>,
     pub(super) update: Option<StepFunction<Value>>,
@@ -49,8 +57,8 @@ where
     Arguments: DeserializeOwned + Send + 'static,
     Made: Serialize + DeserializeOwned + Send + 'static,
 {
-    /// Creates a step from its create function. If the worker dies during a call, the function
-    /// runs again with the same [`Context::key`].
+    /// Creates a step from its create function. If the worker dies during a call, the next apply
+    /// runs the function again with the same [`Context::key`]. See [`Self::repeat_when_lost`].
     pub fn new<F, R>(create: F) -> Self
     where
         F: Fn(Context, Arguments) -> R + Send + Sync + 'static,
@@ -64,7 +72,7 @@ where
             functions: StepFunctions {
                 schema: arguments::derive_schema::<Arguments>(),
                 secret: Vec::new(),
-                holds_when_lost: false,
+                when_lost: WhenLost::RepeatOnRequest,
                 undoes_existing: false,
                 create,
                 update: None,
@@ -108,7 +116,8 @@ where
     /// been stored yet, so the function must find the object without that result.
     ///
     /// The function also runs before each create. Unless it then returns `None`, a failed create
-    /// stays failed whatever the function finds afterwards, and a rollback spares the object.
+    /// stays failed whatever the function finds afterwards, and a rollback spares the object. An
+    /// object that existed beforehand does not complete an interrupted create either.
     #[must_use]
     pub fn read<F, R>(mut self, read: F) -> Self
     where
@@ -189,15 +198,29 @@ where
         self
     }
 
-    /// Prevents an interrupted create from being repeated automatically.
+    /// Declares that an interrupted create is safe to repeat with the same [`Context::key`].
     ///
-    /// Without a `read` function, Anneal cannot find out whether such a create succeeded, and by
-    /// default runs the create again. With this option, the resource is put on hold until an
-    /// operator states whether the object exists.
+    /// Without a `read` function, Anneal cannot find out whether such a create succeeded. By
+    /// default, the resource then fails, and the next apply repeats the create.
+    #[must_use]
+    pub fn repeat_when_lost(mut self) -> Self {
+        self.functions.when_lost = WhenLost::Repeat;
+        self
+    }
+
+    /// Prevents even the next apply from repeating an interrupted create whose outcome `read`
+    /// cannot show. The resource is put on hold until an operator states whether the object exists.
     #[must_use]
     pub fn hold_when_lost(mut self) -> Self {
-        self.functions.holds_when_lost = true;
+        self.functions.when_lost = WhenLost::Hold;
         self
+    }
+}
+
+impl StepFunctions {
+    /// Returns whether a rollback must spare an object that may be older than its create.
+    pub(super) fn spares_existing(&self) -> bool {
+        self.undo.is_some() && !self.undoes_existing && !self.schema.stateless
     }
 }
 
