@@ -128,10 +128,11 @@ def test_step_that_exceeds_its_timeout_is_not_repeated_by_another_worker() -> No
     assert JOURNAL == ["charge", "released"]
 
 
-def test_undo_that_may_have_had_an_effect_is_not_repeated_by_its_rollback() -> None:
+def test_undo_that_may_have_had_an_effect_is_repeated_only_on_request(member: Member) -> None:
     def refund() -> None:
         JOURNAL.append("refund")
-        raise TimeoutError
+        if len(JOURNAL) < 3:
+            raise TimeoutError
 
     @anneal.step(undo=refund)
     def deposit() -> None:
@@ -139,7 +140,56 @@ def test_undo_that_may_have_had_an_effect_is_not_repeated_by_its_rollback() -> N
 
     with pytest.raises(anneal.StepFailed, match="failed to undo deposit"):
         run("refund", lambda: ship(deposit(), 1 / 3), on_failure="undo")
+    member.skip_time(HOUR)
     assert JOURNAL == ["refund"]
+    with pytest.raises(anneal.StepFailed, match="may have had an effect"):
+        anneal.flow("refund").undo(TIMEOUT_SECONDS)
+    member.skip_time(HOUR)
+    assert JOURNAL == ["refund"] * 2
+    anneal.flow("refund").undo(TIMEOUT_SECONDS)
+
+
+def test_step_that_edits_an_older_object_is_not_repeated_in_the_background(member: Member) -> None:
+    @anneal.step(read=lambda: True)
+    def top_up() -> None:
+        JOURNAL.append("charge")
+        if len(JOURNAL) == 1:
+            raise TimeoutError
+
+    with pytest.raises(anneal.StepFailed, match="may have had an effect"):
+        run("top-up", top_up, on_failure="continue")
+    member.skip_time(HOUR)
+    assert JOURNAL == ["charge"]
+    run("top-up", top_up, on_failure="continue")
+
+
+CHARGE = """
+    import os, sys, anneal
+
+    @anneal.step(name="test::charge")
+    def charge():
+        with open("journal", "a") as journal:
+            journal.write("charge\\n")
+        if sys.argv[1] == "crash":
+            os._exit(1)
+
+    if sys.argv[1] == "attach":
+        anneal.attach("charge").wait()
+    with anneal.flow("charge") as flow:
+        charge()
+    flow.wait()
+    """
+
+
+@pytest.mark.parametrize("has_other_worker", [False, True])
+def test_crashed_step_is_repeated_by_the_next_run_but_not_by_another_worker(sandbox: Sandbox, *, has_other_worker: bool) -> None:
+    script = sandbox.write("charge.py", CHARGE)
+    sandbox.run(script, "crash", check=False)
+    if has_other_worker:
+        assert "was interrupted and may have had an effect" in sandbox.run(script, "attach", check=False).stderr
+    assert sandbox.lines("journal") == ["charge"]
+    sandbox.run(script, "run")
+    assert sandbox.lines("journal") == ["charge", "charge"]
 
 
 @anneal.step(undo=lambda: JOURNAL.append("refund"), secret="card")
@@ -252,3 +302,41 @@ def test_script_exits_without_an_undo_if_its_flow_is_only_paused(sandbox: Sandbo
     assert anneal.attach("paused", work=False).cancel(undo=False)
     assert script.wait(check=False).returncode == 1
     assert (sandbox.path / "second").exists()
+
+
+@pytest.mark.parametrize(("request_name", "is_cancelled"), [("Signals/Send", False), ("Stacks/Cancel", False), ("Stacks/Rollback", True)])
+def test_cancel_agrees_with_a_last_step_that_ends_meanwhile(
+    request_name: str, monkeypatch: pytest.MonkeyPatch, *, is_cancelled: bool
+) -> None:
+    name = request_name.replace("/", "-")
+
+    @anneal.step(name=f"test::{name}", undo=lambda: JOURNAL.append("undo"))
+    def last() -> None:
+        JOURNAL.append("started")
+        wait_until(lambda: "released" in JOURNAL)
+
+    with anneal.flow(name) as flow:
+        last()
+    wait_until(lambda: JOURNAL)
+    handle, send = anneal.attach(name), anneal.Cluster.call
+
+    def finish_and_send(cluster: anneal.Cluster, method: str, request: Any) -> Any:
+        if method.endswith(request_name) and "released" not in JOURNAL:
+            JOURNAL.append("released")
+            wait_until(lambda: handle.status() == "completed")
+        return send(cluster, method, request)
+
+    monkeypatch.setattr(anneal.Cluster, "call", finish_and_send)
+    assert handle.cancel(timeout=TIMEOUT_SECONDS) == is_cancelled
+    assert ("undo" in JOURNAL) == is_cancelled
+    with pytest.raises(anneal.FlowCancelled) if is_cancelled else contextlib.nullcontext():
+        flow.wait(TIMEOUT_SECONDS)
+
+
+def test_cancel_undoes_a_first_run_that_was_resumed() -> None:
+    for _ in range(2):
+        with anneal.flow("resumed"):
+            anneal.sleep(HOUR, after=buy())
+        wait_until(lambda: anneal.attach("resumed").status() == "waiting")
+    assert anneal.attach("resumed").cancel(timeout=TIMEOUT_SECONDS)
+    assert JOURNAL == ["buy", "refund"]

@@ -11,7 +11,7 @@ from support import TIMEOUT_SECONDS, Sandbox, wait_until
 import anneal
 from anneal._wire import api, work
 from anneal._workers._executor import Executor
-from anneal._workers._failures import CREATE, DELETE, EFFECT_UNKNOWN, READ, UPDATE, _message, is_permanent
+from anneal._workers._failures import CREATE, DELETE, EFFECT_UNKNOWN, READ, RETRY_NEVER_MS, UPDATE, _message, is_permanent
 from anneal._workers._outcomes import Outcome, OutcomeCache
 
 
@@ -22,6 +22,15 @@ def call_without_stacks(method: str, _request: Any) -> Any:
 
 
 EMPTY_CLUSTER: Any = type("Cluster", (), {"namespace": "default", "call": staticmethod(call_without_stacks)})()
+
+
+def cluster_with(*events: Any) -> Any:
+    """Return a cluster that has recorded `events`, oldest first, for instance 1."""
+
+    def call(method: str, _request: Any) -> Any:
+        return api.ListEventsReply(events=reversed(events)) if method.endswith("Events/List") else api.Resource(instance=1)
+
+    return type("Cluster", (), {"namespace": "default", "call": staticmethod(call)})()
 
 
 def run_cell(source: str, **variables: Any) -> Any:
@@ -171,14 +180,79 @@ def test_lost_reply_of_a_callback_is_retried_only_if_it_takes_the_key(option: st
     assert is_permanent(execute(Executor(EMPTY_CLUSTER, lambda _: step), action=action).failure) == (not parameters)
 
 
+@pytest.mark.parametrize(
+    ("options", "action", "is_retried"),
+    [
+        ("undo=send", DELETE, False),
+        ("undo=lambda: 1 / 0", DELETE, False),
+        ("undo=lambda ctx: 1 / 0", DELETE, True),
+        ("undo=lambda: 1 / 0, retry=KeyError", DELETE, True),
+        ("undo=lambda: 1 / 0, read=lambda: True", DELETE, True),
+        ("update=send, read=lambda: True", UPDATE, False),
+        ("update=lambda ctx: send(), read=lambda: True", UPDATE, True),
+        ("read=lambda: True", CREATE, False),
+        ("read=lambda: None", CREATE, True),
+    ],
+)
+def test_failed_call_is_retried_in_the_background_only_on_a_fact_or_a_declaration(options: str, action: int, *, is_retried: bool) -> None:
+    step = run_cell(f"def send(): raise TimeoutError\n@anneal.step({options})\ndef cell(): send()")
+    executor = Executor(EMPTY_CLUSTER, lambda _: step)
+    while (failure := execute(executor, action=action).failure).pending:
+        pass
+    if failure.effect == EFFECT_UNKNOWN:
+        execute(executor, action=READ, lost=action)
+        failure = execute(executor, action=action).failure
+    assert failure.message
+    assert (failure.retry_after_ms != RETRY_NEVER_MS) == is_retried
+
+
+@pytest.mark.parametrize(("elapsed_ms", "is_retried"), [(100, True), (60_000, False)])
+def test_only_an_attempt_that_has_used_up_its_timeout_counts_as_timed_out(elapsed_ms: int, *, is_retried: bool) -> None:
+    step = run_cell("@anneal.step(undo=lambda: None, timeout=60)\ndef cell(): pass")
+    cluster = cluster_with(api.Event(kind="unknown", code="external", instance=1, begun_ms=5, time_ms=5 + elapsed_ms))
+    assert execute(Executor(cluster, lambda _: step), action=DELETE, instance="a-1").HasField("absent") == is_retried
+
+
+@pytest.mark.parametrize(
+    ("options", "parameters", "kinds", "is_repeated"),
+    [
+        ("", "", "unknown", False),
+        ("", "", "unknown unchanged unknown", False),
+        ("", "", "failed revised unknown", False),
+        ("read=lambda made: made['id']", "", "unknown", False),
+        ("", "", "unknown unchanged", True),
+        ("", "", "unchanged unknown", True),
+        ("", "", "unknown unknown resolved", True),
+        ("", "ctx", "unknown", True),
+        ("lost='again'", "", "unknown", True),
+        ("retry=anneal.RetryPolicy()", "", "unknown", True),
+    ],
+)
+def test_crashed_step_is_repeated_only_on_a_declaration_or_a_request(
+    options: str, parameters: str, kinds: str, *, is_repeated: bool
+) -> None:
+    step = run_cell(f"@anneal.step({options})\ndef cell({parameters}): pass")
+    # The first event is the request that has started the step.
+    cluster = cluster_with(*(api.Event(index=index, kind=kind, code=kind) for index, kind in enumerate(["revised", *kinds.split()], 5)))
+    answer = execute(Executor(cluster, lambda _: step), action=READ, lost=CREATE, instance="a-1", key="a-1-create-5")
+    assert answer.WhichOneof("answer") == ("made" if is_repeated else "failure")
+    assert ('lost="again"' in answer.failure.message) != is_repeated
+
+
 def test_step_that_fails_when_it_is_resumed_runs_only_once_more() -> None:
     calls: list[int] = []
     step = run_cell("@anneal.step(undo=lambda: None)\ndef cell(): calls.append(1); raise TimeoutError", calls=calls)
-    executor = Executor(None, lambda _: step)
+    executor = Executor(cluster_with(api.Event(index=9, kind="unchanged")), lambda _: step)
     for _ in range(2):
-        assert execute(executor, action=READ, lost=CREATE, key="lost").HasField("absent")
-    assert is_permanent(execute(executor, action=CREATE, key="new").failure)
+        assert execute(executor, action=READ, lost=CREATE, instance="a-1", key="lost-5").HasField("absent")
+    assert is_permanent(execute(executor, action=CREATE, instance="a-1", key="new").failure)
     assert calls == [1]
+
+
+@pytest.mark.parametrize(("error", "expected"), [("ConnectionRefusedError", "failure"), ("ValueError", "absent")])
+def test_resumed_step_keeps_its_key_until_it_succeeds_or_fails_for_good(error: str, expected: str) -> None:
+    step = run_cell(f"@anneal.step(undo=lambda: None)\ndef cell(ctx): raise {error}")
+    assert execute(Executor(None, lambda _: step), action=READ, lost=CREATE).WhichOneof("answer") == expected
 
 
 def test_unconfirmed_update_keeps_its_result_and_its_key() -> None:
@@ -192,7 +266,7 @@ def test_unconfirmed_update_keeps_its_result_and_its_key() -> None:
 
 
 def test_lost_call_that_is_pending_is_not_reported_as_absent() -> None:
-    step = run_cell("@anneal.step(undo=lambda: None)\ndef cell(): raise anneal.Pending('not yet')")
+    step = run_cell("@anneal.step(undo=lambda: None)\ndef cell(ctx): raise anneal.Pending('not yet')")
     assert execute(Executor(None, lambda _: step), action=READ, lost=CREATE, key="lost").failure.pending
 
 

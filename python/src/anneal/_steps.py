@@ -146,7 +146,7 @@ class Step(Generic[Function]):
             return True
         return "ctx" in inspect.signature(function).parameters
 
-    def _declared_policy(self) -> RetryPolicy | None:
+    def declared_policy(self) -> RetryPolicy | None:
         """Return the policy for the cluster, which keeps repeating a failed step in the background unless the step has one."""
         is_checked = self.read is not None and not self.takes_result(self.read)
         if is_checked or (self.is_repeatable(self.function) and self.is_repeatable(self.update)):
@@ -225,7 +225,7 @@ class Step(Generic[Function]):
             overlaps=self.overlaps,
             stateless=not self.stateful,
             undoes=self.undo is not None,
-            retry=declared_fields(policy) if (policy := self._declared_policy()) else None,
+            retry=declared_fields(policy) if (policy := self.declared_policy()) else None,
         )
         for name, parameter in self.parameters.items():
             if name == self._var_keyword:
@@ -365,7 +365,8 @@ def step(function: Callable[..., Any] | None = None, /, *, name: str | None = No
         retry: Additional exception classes that cause a retry, or a `RetryPolicy`. Also declares that the step is safe
             to repeat after a timeout or a dropped connection, as taking `ctx` does.
         lost: The recovery policy if the process died during a step that has no `read`. "again" reruns the step with the
-            same `ctx.key`, "undo" undoes it first, and "ask" waits for an operator.
+            same `ctx.key`, "undo" undoes it first, and "ask" waits for an operator. The default is "again", but a step
+            that is not safe to repeat waits until its flow is run again.
         secret: Names of arguments whose values are never displayed.
         timeout: The time limit in seconds.
         concurrency: The maximum number of concurrent calls across all workers.

@@ -34,21 +34,24 @@ from ._failures import (
     EFFECT_NONE,
     EFFECT_UNKNOWN,
     NOT_REPEATED,
+    NOT_RESUMED,
     NOT_STARTED,
     OWNERSHIP_CHECK,
     READ,
+    RETRY_NEVER_MS,
     UPDATE,
     is_permanent,
     may_repeat,
     to_failure,
 )
 from ._flow_hints import used_paths
+from ._lost_calls import has_timed_out, is_requested_again
 from ._missing_items import MissingItems
 from ._older_objects import FOUND_MESSAGE, SPARED_REMARK, announcement_of, spares_older_objects
 from ._outcomes import Outcome, OutcomeCache
 from ._preliminary_read import Before, Finding, is_nothing, read_before_create
 from ._secrets import masked, remember_secret, without_secrets
-from ._shared_objects import SharedObjects
+from ._shared_objects import SharedObjects, takes_context
 from ._values_results import encode_result, stored_result
 
 if TYPE_CHECKING:
@@ -61,7 +64,6 @@ if TYPE_CHECKING:
 _MAX_ERRORS = 1_000
 # The result of a probe is needed only until the next call for the same object.
 _MAX_PROBE_RECORDS = 10_000
-# Events store this text, which tells an interruption from a timeout.
 _SHUTDOWN_MESSAGE = "the worker shut down during the step"
 _log = logging.getLogger("anneal")
 
@@ -105,12 +107,16 @@ class Executor:
         if call.action == READ:
             self._probe(step, ctx, call, answer)
             return
-        failed = self._permanent_failures.pop(_failure_key(call), None) if self._permanent_failures else None
-        if failed and failed.definition is step:
-            answer.MergeFrom(failed.answer)
+        outcome = self._permanent_failures.pop(_failure_key(call), None) if self._permanent_failures else None
+        if outcome and outcome.definition is step:
+            answer.MergeFrom(outcome.answer)
             answer.failure.effect = EFFECT_NONE
         else:
-            answer.MergeFrom(self._run_once(step, ctx, call).answer)
+            outcome = self._run_once(step, ctx, call)
+            answer.MergeFrom(outcome.answer)
+        # A failure with an unknown effect comes back here after its probe. A policy ends the retries of all calls but an undo.
+        if outcome.is_final and answer.failure.effect == EFFECT_NONE and (call.action == DELETE or not step.declared_policy()):
+            answer.failure.retry_after_ms = RETRY_NEVER_MS
 
     def _run_once(self, step: Step[Any], ctx: Context, call: Any) -> Outcome:
         return self._outcomes.run_once(call.key, lambda: self._run_action(step, ctx, call))
@@ -127,12 +133,12 @@ class Executor:
                 if before.announcement and not self._has_announced(call):
                     return self._not_started(step, call, Pending(before.announcement, after=0.1))._replace(before=before)
                 is_spared = call.action == DELETE and self._is_spared(step, ctx, call)
-                has_timed_out = step.timeout and not may_repeat(step, call, was_absent=before.was_absent) and self._has_timed_out(call)
+                is_overdue = not may_repeat(step, call, was_absent=before.was_absent) and self._has_timed_out(step, call)
         except BaseException as error:  # noqa: BLE001 - any exception is reported as the step's failure
             return self._not_started(step, call, error)
         if is_spared:
             return Outcome(work.Answer(absent=work.Absent()), step)
-        if has_timed_out:
+        if is_overdue:
             return self._failed(step, ctx, call, Fail(f"the step exceeded its timeout{NOT_REPEATED}"), before)
         if before.finding is Finding.UNREADABLE and before.forbids_undo(step):
             _log.warning(
@@ -155,17 +161,8 @@ class Executor:
         earlier = self._outcomes.last_finished(call.key)
         return bool(earlier and earlier.before.announcement) or announcement_of(self._cluster, call) is not None
 
-    def _has_timed_out(self, call: Any) -> bool:
-        """Return whether the cluster gave up on the previous attempt although its worker was not lost, and no user has seen that.
-
-        The events decide, because the attempt may still be running in another worker.
-        """
-        stack = find_stack(self._cluster, call)
-        events = stack.recent_events(resource=call.resource) if stack else ()
-        last = next((event for event in events if event.kind in ("unknown", "failed")), None)
-        if last is None or (last.kind, last.code) != ("unknown", "external"):
-            return False
-        return call.instance.endswith(f"-{last.instance}") and _SHUTDOWN_MESSAGE not in last.text
+    def _has_timed_out(self, step: Step[Any], call: Any) -> bool:
+        return bool(step.timeout and has_timed_out(self._cluster, call, step.timeout))
 
     def _run_step(self, step: Step[Any], ctx: Context, call: Any, before: Before) -> Outcome:
         """Run a step or its callback."""
@@ -334,16 +331,28 @@ class Executor:
             if call.lost != CREATE or not answer.HasField("made") or self._accept_after_interruption(step, call, answer):
                 return
             answer.ClearField("made")
+        # After a timeout or a final failure, `_repeat_lost_call` only reports that failure, and does not run the step.
+        needs_request = call.lost == CREATE and step.lost == "again" and not step.is_repeatable(step.function)
+        with _retrying_requests():
+            needs_request = needs_request and not (outcome and outcome.is_final) and not self._has_timed_out(step, call)
         # A repeated create of a removed step only recovers the result for `undo`.
-        is_unrepeatable = not step.undo or (step.retry_policy is not None and step.retry_policy.attempts == 1)
+        is_unrepeatable = needs_request or not step.undo or (step.retry_policy is not None and step.retry_policy.attempts == 1)
         skips_repeat = call.lost == CREATE and step.lost == "again" and is_unrepeatable and self._is_removed(call)
         if skips_repeat and not step.undo:
             answer.absent.SetInParent()
         elif skips_repeat or (call.lost == CREATE and step.lost == "ask"):
             answer.failure.cannot_tell = True
             answer.failure.message = "cannot determine whether the step ran: an operator must decide"
+        elif needs_request and not self._is_requested_again(call):
+            # Failing the probe keeps the outcome unknown, so the step keeps its key, and no rollback passes over its effect.
+            answer.failure.CopyFrom(to_failure(None, call, Fail(NOT_RESUMED)))
+            answer.failure.retry_after_ms = RETRY_NEVER_MS
         else:
             self._repeat_lost_call(step, ctx, call, answer)
+
+    def _is_requested_again(self, call: Any) -> bool:
+        with _retrying_requests():
+            return is_requested_again(self._cluster, call)
 
     def _accept_after_interruption(self, step: Step[Any], call: Any, answer: Any) -> bool:
         """Return whether the object in `answer` ends an interrupted create, and record the origin of such an object."""
@@ -447,9 +456,12 @@ class Executor:
         outcome = earlier if earlier and earlier.is_final and earlier.definition is step else self._run_once(step, ctx, lost)
         if outcome.is_final:
             self._permanent_failures[_failure_key(call)] = outcome
+        # A retry outside the probe would get a new key, under which the service would not recognize the lost create.
+        needs_key = call.lost == CREATE and takes_context(step.function) and not is_permanent(outcome.answer.failure)
+        is_open = (outcome.is_interrupted or needs_key) and not outcome.is_final and ctx.partial_result is None
         if not outcome.answer.HasField("failure"):
             answer.MergeFrom(outcome.answer)
-        elif (outcome.is_interrupted and not outcome.is_final and ctx.partial_result is None) or outcome.answer.failure.pending:
+        elif is_open or outcome.answer.failure.pending:
             # The outcome is still unknown. Fail the probe, so that the next probe repeats the call with the same key.
             answer.failure.CopyFrom(outcome.answer.failure)
             answer.failure.effect = EFFECT_NONE

@@ -25,13 +25,20 @@ NOT_REPEATED = (
     "; the call may have had an effect, so it was not retried: check that, and run the flow again. "
     "If the step is safe to repeat, declare `retry=anneal.RetryPolicy()`"
 )
+#: The message of a create that a crash or a shutdown has interrupted, and that waits for a user's request.
+NOT_RESUMED = (
+    "the step was interrupted and may have had an effect, so it was not repeated: check that, and run the flow again or use "
+    '`anneal resource resolve`. If the step is safe to repeat, declare `lost="again"`'
+)
+#: The `retry_after_ms` of a permanent failure whose call is repeated only at a user's request.
+RETRY_NEVER_MS = 2**64 - 1
 _MAX_MESSAGE_LENGTH = 4_000
 
 
 def may_repeat(step: Step[Any], call: Any, *, was_absent: bool) -> bool:
     """Return whether a call that may have had an effect can be repeated. `was_absent` is the finding of a create's first `read`."""
-    if call.action == READ or (step.read and (was_absent or call.action != CREATE)):
-        # The cluster reads the object before the next attempt.
+    if call.action == READ or (step.read and (was_absent or call.action == DELETE)):
+        # The cluster reads the object before the next attempt. That does not show how far an update has got.
         return True
     return step.is_repeatable({CREATE: step.function, UPDATE: step.update or step.function, DELETE: step.undo}[call.action])
 
