@@ -42,6 +42,7 @@ mod outputs;
 mod owner;
 mod plan_copy;
 mod previews;
+mod reads;
 mod refill;
 mod space;
 mod storage;

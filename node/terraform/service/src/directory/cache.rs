@@ -19,12 +19,12 @@ use anneal_provider_core::Sandbox;
 use serde::{Deserialize, Serialize};
 
 use super::listing::{Collector, Listing, Stored};
-use super::owner;
 use super::space::Room;
 use super::storage::{
     APPLY, LISTING, MANIFEST, MARKER, Manifest, STAGED, StackKey, Storage, read_json, write_json,
 };
 use super::tree::{self, Entry, Stamps, Tree};
+use super::{owner, reads};
 
 /// Records which stored files `apply/` has.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -331,6 +331,9 @@ impl Cache<'_> {
             let is_present = existing.contains_key(path) && known.entries.get(path) == Some(stored);
             if !is_present {
                 self.write(store, &apply, path, stored)?;
+            } else {
+                // The programs of another host may have read the file.
+                reads::record_at(&apply.join(path), sandbox)?;
             }
         }
         owner::run_as(sandbox, || {

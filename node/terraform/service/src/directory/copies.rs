@@ -417,6 +417,7 @@ impl<'a> Copies<'a> {
         deleted: DeletedFiles,
         room: Room,
     ) -> io::Result<Staged> {
+        self.record_plan_reads()?;
         let previous = self.previous.as_ref();
         // A data source builds in every plan, so its orphans must go even without an action.
         let settles_deletions = || deleted.is_empty() && !self.deleted_files().is_empty();

@@ -12,9 +12,9 @@ use anneal_provider_core::Sandbox;
 use rustix::fs::{Mode, OFlags, ResolveFlags, openat2};
 use rustix::io::Errno;
 
-use super::owner;
 use super::tokens::read_unless_token;
 use super::tree::{self, Entry};
+use super::{owner, reads};
 
 /// A directory whose owner may change it during a copy.
 pub(super) struct Source<'a> {
@@ -38,11 +38,13 @@ impl Source<'_> {
         let (Entry::File { modified, .. }, true) = (entry, self.owner.has_plan_user()) else {
             return tree::copy(&self.top.join(path), to, new_path, entry, self.owner);
         };
-        let original = owner::run_as(self.owner, || self.open(path))?;
+        let original = owner::run_as(self.owner, || self.open(path).inspect(reads::hide))?;
         let metadata = original.metadata()?;
         if !metadata.is_file() {
             return Err(ErrorKind::NotFound.into());
         }
+        let is_unread =
+            reads::is_unread_file(&metadata) && reads::is_new_or_unread(&to.join(new_path));
         let mut file = tree::begin_file(to)?;
         let mut content = original.take(metadata.len());
         if !self.withholds_tokens {
@@ -57,6 +59,9 @@ impl Source<'_> {
         let mode = metadata.permissions().mode() & 0o777;
         file.set_permissions(Permissions::from_mode(mode))?;
         file.set_modified(*modified)?;
+        if is_unread {
+            reads::mark_unread(&file)?;
+        }
         // Starting a program fails while its file is open for writing.
         drop(file);
         tree::finish(to, new_path)

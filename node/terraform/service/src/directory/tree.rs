@@ -9,6 +9,8 @@ use std::time::SystemTime;
 
 use anneal_provider_core::Sandbox;
 
+use super::reads;
+
 /// Name under which a file is written before being renamed into place. The temporary file is
 /// created inside the tree, at the top level. A namespace's Unix user cannot write anywhere outside
 /// the tree.
@@ -224,6 +226,9 @@ pub(super) fn write(
     replace(top, path, |file| {
         let mut file = File::create_new(file)?;
         file.write_all(content)?;
+        if reads::is_new_or_unread(&top.join(path)) {
+            reads::mark_unread(&file)?;
+        }
         file.set_modified(modified)?;
         file.set_permissions(Permissions::from_mode(mode))
     })
@@ -259,6 +264,7 @@ pub(super) fn open(path: &Path, sandbox: &Sandbox) -> io::Result<File> {
         File::open(path)?
     };
     if file.metadata()?.is_file() {
+        reads::hide(&file);
         Ok(file)
     } else {
         Err(ErrorKind::NotFound.into())
@@ -291,8 +297,12 @@ pub(super) fn copy(
         }
         Entry::Link(target) => replace(to, path, |link| symlink(target, link)),
         Entry::File { modified, .. } => replace(to, path, |file| {
+            let is_unread = reads::is_unread(from) && reads::is_new_or_unread(&to.join(path));
             let (mut from, mut file) = (open(from, sandbox)?, File::create_new(file)?);
             io::copy(&mut from, &mut file)?;
+            if is_unread {
+                reads::mark_unread(&file)?;
+            }
             file.set_permissions(from.metadata()?.permissions())?;
             file.set_modified(*modified)
         }),

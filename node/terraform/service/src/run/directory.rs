@@ -85,7 +85,8 @@ impl Run<'_> {
             return;
         };
         let fact = format!(
-            "the checkout has deleted {}, but the cluster keeps {}, which an earlier run generated",
+            "the checkout has deleted {}, but the cluster keeps {}, which an earlier run may have \
+             built from that",
             name_paths(&deleted),
             name_paths(&generated)
         );

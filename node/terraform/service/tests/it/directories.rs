@@ -204,6 +204,7 @@ fn conflicts(project: &mut Project, builds: bool) -> Vec<Conflict> {
 /// Returns a project whose build has left a file that has neither the name nor the content of a source.
 fn built() -> Project {
     let project = installed();
+    read(&project, "apply/script").unwrap();
     fs::create_dir(project.storage("apply/dist")).unwrap();
     fs::write(project.storage("apply/dist/bundle.js"), "compiled").unwrap();
     project
@@ -212,6 +213,8 @@ fn built() -> Project {
 #[test]
 fn build_stops_at_generated_files_that_predate_a_deletion_in_any_earlier_apply() {
     let mut project = built();
+    project.write("script", "edited");
+    project.converge();
     project.files.remove("script");
     assert_eq!(conflicts(&mut project, false), []);
     project.converge();
@@ -258,6 +261,35 @@ fn incremental_build_keeps_its_files_unless_a_source_is_deleted() {
     project.files.remove("other/.terraform.lock.hcl");
     assert_eq!(conflicts(&mut project, true), []);
     assert_eq!(read(&project, "plan/dist/bundle.js").unwrap(), "compiled");
+}
+
+#[test]
+fn deleted_file_counts_only_if_a_plan_or_an_action_has_read_it() {
+    for copy in [None, Some("plan"), Some("apply")] {
+        let mut project = built();
+        project.write("README.md", "text");
+        project.converge();
+        project.preview().unwrap();
+        if let Some(copy) = copy {
+            read(&project, &format!("{copy}/README.md")).unwrap();
+        }
+        project.write("script", "edited");
+        project.converge();
+        project.files.remove("README.md");
+        let counts = copy.is_some() || !records_reads(&project);
+        let found = conflicts(&mut project, true);
+        assert_eq!(found.len(), usize::from(counts), "{copy:?}: {found:?}");
+    }
+}
+
+/// Returns whether copying a file on the project's file system changes its access time.
+fn records_reads(project: &Project) -> bool {
+    let path = project.host_directory.path().join("probe");
+    fs::write(&path, [1; 4096]).unwrap();
+    let times = fs::FileTimes::new().set_accessed(SystemTime::UNIX_EPOCH);
+    File::open(&path).unwrap().set_times(times).unwrap();
+    fs::copy(&path, path.with_extension("copy")).unwrap();
+    fs::metadata(path).unwrap().accessed().unwrap() != SystemTime::UNIX_EPOCH
 }
 
 #[test]
