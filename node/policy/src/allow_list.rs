@@ -20,6 +20,18 @@ pub(crate) fn allows(list: Option<&AllowList>, matches: impl Fn(&str) -> bool) -
     })
 }
 
+/// Returns whether an administrator has listed a name. The `*` that precedes the exclusions of a
+/// deny-list does not count, because denying one name must not grant the others.
+pub(crate) fn lists(list: Option<&AllowList>, matches: impl Fn(&str) -> bool) -> bool {
+    let patterns = match list.map_or(&[][..], |list| &list.patterns) {
+        [first, rest @ ..] if first == "*" && rest.iter().any(|it| it.starts_with('!')) => rest,
+        all => all,
+    };
+    patterns
+        .iter()
+        .any(|it| !it.starts_with('!') && matches(it))
+}
+
 /// Matches a pattern in which `*` is any text, without backtracking.
 pub(crate) fn matches_glob(pattern: &str, name: &str) -> bool {
     let Some((prefix, rest)) = pattern.split_once('*') else {

@@ -1,9 +1,10 @@
 //! Decides whether the author of a change is limited to namespaces.
 //!
 //! Such an author must not gain the member's own privileges, with which any other namespace can be
-//! read. Until the namespace has a policy, the author's changes therefore run under the `restricted`
-//! preset. The stack remembers the authorship, because the cluster evaluates a source again long
-//! after its submission: for values that only the apply knows, scaling signals and drift checks.
+//! read. Until the namespace has a complete policy, the author's changes therefore run under the
+//! `restricted` preset. The stack remembers the authorship, because the cluster evaluates a source
+//! again long after its submission: for values that only the apply knows, scaling signals and drift
+//! checks.
 
 use anneal_proto::v1::{Configuration, SubmitHeader, Verb};
 use anneal_statemachine::StateMachine;

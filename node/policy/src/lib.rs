@@ -14,6 +14,8 @@ mod violation;
 
 pub use authorship::{Authorship, PolicyScope};
 pub use policy::{Approval, POOL_LABEL, Policy};
-pub use rules::{InvalidPolicy, complete_rules, ineffective_exclusions, is_same_account};
+pub use rules::{
+    InvalidPolicy, complete_rules, ineffective_exclusions, is_complete, is_same_account,
+};
 pub use usage::Usage;
 pub use violation::{Rule, Violation};

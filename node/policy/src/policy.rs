@@ -9,10 +9,12 @@ use anneal_statemachine::id::{StackId, Text};
 use anneal_statemachine::record::RecordKind;
 use prost::Message;
 
-use crate::allow_list::{allows, matches_address, matches_glob, matches_type, short_address};
+use crate::allow_list::{
+    allows, lists, matches_address, matches_glob, matches_type, short_address,
+};
 use crate::authorship::PolicyScope;
-use crate::rules::restrict;
-use crate::violation::{Rule, Violation};
+use crate::rules::{RESTRICTED_TYPES, is_complete};
+use crate::violation::{Gap, Remedy, Rule, Violation};
 
 /// The engine label whose value names the engine's pool.
 pub const POOL_LABEL: &str = "pool";
@@ -45,8 +47,9 @@ pub struct Policy {
     providers: Option<AllowList>,
     provisioners: Option<AllowList>,
     deny_host_access: bool,
-    /// Whether these rules replace a missing policy, because the author is limited.
-    is_implicit: bool,
+    /// Set for a limited author if the stored policy is missing or incomplete. The `restricted`
+    /// preset then decides whatever the allow-lists do not name.
+    gap: Option<Gap>,
 }
 
 impl Policy {
@@ -56,15 +59,20 @@ impl Policy {
     /// The name under which the default policy is stored. No namespace can have this name.
     pub const DEFAULT: &'static str = "*";
 
-    /// Returns the rules that bind the work of `scope`, and their version. Without a stored policy,
-    /// an author who is limited to namespaces gets the `restricted` preset, whose version is 0.
+    /// Returns the rules that bind the work of `scope`, and a number that changes with them. Unless
+    /// the stored policy [is complete](is_complete), an author who is limited to namespaces gets
+    /// only the `restricted` preset and what the policy names.
     pub fn in_force(state: &StateMachine, scope: PolicyScope<'_>) -> Option<(Self, u64)> {
-        if let Some((rules, version)) = Self::stored(state, scope.namespace) {
-            return Some((Self::new(scope.namespace, rules), version));
+        let stored = Self::stored(state, scope.namespace);
+        let has_gap = !stored.as_ref().is_some_and(|(rules, _)| is_complete(rules));
+        if has_gap && scope.has_limited_author(state) {
+            let (rules, version) = stored.unzip();
+            // Cached checks must not mistake these rules for the stored ones. A version is a log
+            // index, so no stored policy has its complement.
+            let version = !version.unwrap_or(0);
+            return Some((Self::for_limited_author(scope.namespace, rules), version));
         }
-        scope
-            .has_limited_author(state)
-            .then(|| (Self::implicit(scope.namespace), 0))
+        stored.map(|(rules, version)| (Self::new(scope.namespace, rules), version))
     }
 
     /// Like [`Self::in_force`], but returns a policy that allows everything if no rules apply.
@@ -72,10 +80,15 @@ impl Policy {
         Self::in_force(state, scope).map_or_else(Self::default, |(policy, _)| policy)
     }
 
-    pub(crate) fn implicit(namespace: &str) -> Self {
+    /// Returns the rules of a limited author, if the `stored` policy is missing or incomplete.
+    pub(crate) fn for_limited_author(namespace: &str, stored: Option<NamespacePolicy>) -> Self {
+        let gap = match stored {
+            None => Gap::NoPolicy,
+            Some(_) => Gap::NoUser,
+        };
         Self {
-            is_implicit: true,
-            ..Self::new(namespace, restrict(NamespacePolicy::default()))
+            gap: Some(gap),
+            ..Self::new(namespace, stored.unwrap_or_default())
         }
     }
 
@@ -139,7 +152,7 @@ impl Policy {
             providers: rules.providers,
             provisioners: rules.provisioners,
             deny_host_access: rules.deny_host_access,
-            is_implicit: false,
+            gap: None,
         }
     }
 
@@ -162,14 +175,17 @@ impl Policy {
         &self.namespace
     }
 
-    /// Returns whether any allow-list is present.
+    /// Returns whether any type, provider or provisioner may be forbidden.
     pub fn has_allow_lists(&self) -> bool {
-        self.types.is_some() || self.providers.is_some() || self.provisioners.is_some()
+        self.gap.is_some()
+            || self.types.is_some()
+            || self.providers.is_some()
+            || self.provisioners.is_some()
     }
 
     /// Returns whether stacks may use the members' own files and cloud credentials.
     pub fn allows_host_access(&self) -> bool {
-        !self.deny_host_access
+        !self.deny_host_access && self.gap.is_none()
     }
 
     /// Returns whether an engine with these labels may work for the namespace.
@@ -183,29 +199,45 @@ impl Policy {
     /// Checks a resource type, a data source (`data.TYPE`) or an ephemeral resource
     /// (`ephemeral.TYPE`). The caller also checks the type's provider.
     pub fn check_type(&self, type_name: &str) -> Result<(), Violation> {
-        let is_listed = allows(self.types.as_ref(), |it| matches_type(it, type_name));
-        if is_listed || INTERNAL_TYPES.contains(&type_name) {
+        if INTERNAL_TYPES.contains(&type_name) {
             return Ok(());
         }
-        Err(self.unlisted(Rule::Types, "type", type_name))
+        let matches = |pattern: &str| matches_type(pattern, type_name);
+        if !allows(self.types.as_ref(), matches) {
+            return Err(self.unlisted(Rule::Types, "type", type_name));
+        }
+        if lists(self.types.as_ref(), matches) || RESTRICTED_TYPES.into_iter().any(matches) {
+            return Ok(());
+        }
+        self.check_no_gap(Rule::Types, || format!("the type {type_name}"))
     }
 
     /// Checks the source address of a plugin, or the name of a built-in provider.
     pub fn check_provider(&self, source: &str) -> Result<(), Violation> {
         let address = short_address(source);
-        let is_listed = allows(self.providers.as_ref(), |it| matches_address(it, &address));
-        if is_listed || address == BUILTIN_PROVIDER {
+        if address == BUILTIN_PROVIDER {
             return Ok(());
         }
-        Err(self.unlisted(Rule::Providers, "provider", &address))
+        let matches = |pattern: &str| matches_address(pattern, &address);
+        if !allows(self.providers.as_ref(), matches) {
+            return Err(self.unlisted(Rule::Providers, "provider", &address));
+        }
+        if lists(self.providers.as_ref(), matches) {
+            return Ok(());
+        }
+        self.check_no_gap(Rule::Providers, || format!("the provider {address}"))
     }
 
     /// Checks that the policy allows a kind of provisioner, such as `local-exec`.
     pub fn check_provisioner(&self, kind: &str) -> Result<(), Violation> {
-        if allows(self.provisioners.as_ref(), |it| matches_glob(it, kind)) {
+        let matches = |pattern: &str| matches_glob(pattern, kind);
+        if !allows(self.provisioners.as_ref(), matches) {
+            return Err(self.unlisted(Rule::Provisioners, "provisioner", kind));
+        }
+        if lists(self.provisioners.as_ref(), matches) {
             return Ok(());
         }
-        Err(self.unlisted(Rule::Provisioners, "provisioner", kind))
+        self.check_no_gap(Rule::Provisioners, || format!("the provisioner {kind}"))
     }
 
     /// Checks that the policy lets stacks use a cluster member's own files and cloud credentials.
@@ -213,6 +245,7 @@ impl Policy {
     ///
     /// `subject` describes the access, and appears in the error message after "forbids".
     pub fn check_host_access(&self, subject: &str) -> Result<(), Violation> {
+        self.check_no_gap(Rule::HostAccess, || subject.to_owned())?;
         if self.allows_host_access() {
             return Ok(());
         }
@@ -317,8 +350,20 @@ impl Policy {
             namespace: self.namespace.clone(),
             rule,
             subject,
-            remedy,
-            is_implicit: self.is_implicit,
+            remedy: Remedy::Flag(remedy),
         }
+    }
+
+    /// Forbids `subject` to a limited author, because the policy does not decide on it.
+    fn check_no_gap(&self, rule: Rule, subject: impl FnOnce() -> String) -> Result<(), Violation> {
+        let Some(gap) = self.gap else {
+            return Ok(());
+        };
+        Err(Violation {
+            namespace: self.namespace.clone(),
+            rule,
+            subject: subject(),
+            remedy: Remedy::SetUser(gap),
+        })
     }
 }

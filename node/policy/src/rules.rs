@@ -18,7 +18,7 @@ const PROVISIONERS: [&str; 3] = ["local-exec", "remote-exec", "file"];
 /// The resource types that the `restricted` preset allows. These patterns also match types with
 /// side effects, but such types stay blocked: they need a provider, and the preset allows no
 /// providers.
-const RESTRICTED_TYPES: [&str; 3] = ["OS::*", "AWS::*", PROVIDER_TYPES];
+pub(crate) const RESTRICTED_TYPES: [&str; 3] = ["OS::*", "AWS::*", PROVIDER_TYPES];
 
 /// The validation error for a policy whose rules are invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -43,8 +43,15 @@ pub fn complete_rules(
     Ok(rules)
 }
 
+/// Returns whether `rules` decide what a role that is limited to namespaces may run: they give it a
+/// Unix user, or have all three allow-lists. Setting a quota, for example, grants nothing.
+pub fn is_complete(rules: &NamespacePolicy) -> bool {
+    rules.user.is_some()
+        || (rules.types.is_some() && rules.providers.is_some() && rules.provisioners.is_some())
+}
+
 /// Adds the rules of the `restricted` preset to `rules`.
-pub(crate) fn restrict(mut rules: NamespacePolicy) -> NamespacePolicy {
+fn restrict(mut rules: NamespacePolicy) -> NamespacePolicy {
     let types = &mut rules.types.get_or_insert_default().patterns;
     types.splice(0..0, RESTRICTED_TYPES.map(String::from));
     rules.providers.get_or_insert_default();

@@ -1,7 +1,7 @@
 use anneal_proto::v1::{NamespacePolicy, namespace_policy::AllowList};
 use prost::Message;
 
-use crate::{Approval, Policy, complete_rules, ineffective_exclusions};
+use crate::{Approval, Policy, complete_rules, ineffective_exclusions, is_complete};
 
 fn list(patterns: &str) -> Option<AllowList> {
     let patterns = patterns.split_whitespace().map(String::from).collect();
@@ -126,35 +126,68 @@ fn stored_policy_matches_golden_bytes() {
     assert_eq!(rules.encode_to_vec(), golden);
 }
 
-#[test]
-fn missing_policy_restricts_a_limited_author_and_names_a_safe_first_policy() {
-    let policy = Policy::implicit("web");
+/// Asserts that `policy` lets nothing touch a member's host, and that each error starts with `reason`.
+#[track_caller]
+fn assert_restricted(policy: &Policy, reason: &str) {
     assert!(policy.check_type("OS::Heat::Value").is_ok());
     assert!(policy.check_type("terraform_data").is_ok());
-    for (result, flags) in [
-        (
-            policy.check_type("Anneal::Command"),
-            "--preset restricted --user UID --allow-type Anneal::Command",
-        ),
-        (
-            policy.check_provider("hashicorp/aws"),
-            "--preset restricted --user UID --allow-provider hashicorp/aws",
-        ),
-        (
-            policy.check_provisioner("local-exec"),
-            "--preset restricted --user UID --allow-provisioner local-exec",
-        ),
-        (
-            policy.check_host_access("a file"),
-            "--user UID --host-access allow",
-        ),
+    assert!(policy.has_allow_lists() && !policy.allows_host_access());
+    for result in [
+        policy.check_type("Anneal::Command"),
+        policy.check_provider("hashicorp/aws"),
+        policy.check_provisioner("local-exec"),
+        policy.check_host_access("a file"),
     ] {
         let message = result.unwrap_err().to_string();
+        assert!(message.starts_with(reason), "{message}");
         assert!(
-            message.starts_with("namespace web has no policy"),
+            message.ends_with("`anneal namespace set web --user UID`"),
             "{message}"
         );
-        let command = format!("`anneal namespace set web {flags}`");
-        assert!(message.ends_with(&command), "{message}");
     }
+}
+
+#[test]
+fn missing_policy_restricts_a_limited_author() {
+    let policy = Policy::for_limited_author("web", None);
+    assert_restricted(&policy, "namespace web has no policy");
+}
+
+#[test]
+fn tightening_a_policy_grants_a_limited_author_nothing() {
+    let edits: [fn(&mut NamespacePolicy); 5] = [
+        |it| it.max_stacks = Some(1),
+        |it| it.approval = Approval::Always.into(),
+        |it| it.deny_host_access = true,
+        |it| it.types = list("* !aws_iam_*"),
+        |it| it.providers = list("* !hashicorp/external"),
+    ];
+    for edit in edits {
+        let mut rules = NamespacePolicy::default();
+        edit(&mut rules);
+        assert!(!is_complete(&rules));
+        let policy = Policy::for_limited_author("web", Some(rules));
+        assert_restricted(&policy, "namespace web has no Unix user");
+    }
+}
+
+#[test]
+fn incomplete_policy_keeps_its_limits_and_grants_what_it_names() {
+    let mut rules = NamespacePolicy {
+        providers: list("hashicorp/aws"),
+        max_stacks: Some(1),
+        ..NamespacePolicy::default()
+    };
+    let policy = Policy::for_limited_author("web", Some(rules.clone()));
+    assert!(policy.check_provider("hashicorp/aws").is_ok());
+    assert!(policy.check_type("aws_instance").is_ok());
+    assert!(policy.check_type("Anneal::Command").is_err());
+    let quota = policy.check_stacks(2).unwrap_err().to_string();
+    assert!(quota.ends_with("web --max-stacks 2`"), "{quota}");
+
+    assert!(is_complete(
+        &complete_rules(rules.clone(), "restricted").unwrap()
+    ));
+    rules.user = Some("61001".to_owned());
+    assert!(is_complete(&rules));
 }

@@ -39,10 +39,24 @@ pub struct Violation {
     pub rule: Rule,
     /// The forbidden item, such as "the type Anneal::Command".
     pub subject: String,
-    /// The `anneal namespace set` flag with which an administrator can allow `subject`.
-    pub(crate) remedy: String,
-    /// Whether the namespace has no policy, and the author's role is limited to namespaces.
-    pub(crate) is_implicit: bool,
+    pub(crate) remedy: Remedy,
+}
+
+/// How an administrator can allow the subject of a violation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Remedy {
+    /// With this flag of `anneal namespace set`.
+    Flag(String),
+    /// By giving the namespace a Unix user. Unlike a preset, a user freezes no existing stack.
+    SetUser(Gap),
+}
+
+/// Why a namespace restricts the authors whose role is limited to namespaces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Gap {
+    NoPolicy,
+    /// The policy has no Unix user, and lacks an allow-list.
+    NoUser,
 }
 
 impl fmt::Display for Violation {
@@ -52,26 +66,23 @@ impl fmt::Display for Violation {
             rule,
             subject,
             remedy,
-            is_implicit,
         } = self;
-        if !is_implicit {
-            return write!(
-                f,
-                "the policy of namespace {namespace} forbids {subject} (rule `{rule}`): a cluster \
-                 administrator can run `anneal namespace set {namespace} {remedy}`"
-            );
-        }
-        // A first policy with only `remedy` would allow everything else, as the member's own user.
-        // The preset cannot be combined with `--host-access`.
-        let preset = match rule {
-            Rule::HostAccess => "",
-            _ => "--preset restricted ",
+        let missing = match remedy {
+            Remedy::Flag(flag) => {
+                return write!(
+                    f,
+                    "the policy of namespace {namespace} forbids {subject} (rule `{rule}`): a \
+                     cluster administrator can run `anneal namespace set {namespace} {flag}`"
+                );
+            }
+            Remedy::SetUser(Gap::NoPolicy) => "policy",
+            Remedy::SetUser(Gap::NoUser) => "Unix user",
         };
         write!(
             f,
-            "namespace {namespace} has no policy, so a role that is limited to namespaces runs as \
-             `restricted`, which forbids {subject} (rule `{rule}`): a cluster administrator can \
-             run `anneal namespace set {namespace} {preset}--user UID {remedy}`"
+            "namespace {namespace} has no {missing}, so a role that is limited to namespaces runs \
+             as `restricted`, which forbids {subject} (rule `{rule}`): a cluster administrator can \
+             run `anneal namespace set {namespace} --user UID`"
         )
     }
 }

@@ -439,7 +439,7 @@ impl Caller {
         })
     }
 
-    /// Whether the caller's changes are restricted in a namespace that has no policy.
+    /// Whether the caller's changes are restricted in a namespace that has no complete policy.
     ///
     /// The changes of a Keystone user are not, because they must manage the user's cloud objects.
     /// They can use only that user's credentials, and run nothing on a member.

@@ -1,5 +1,5 @@
 //! Keeps a caller whose role is limited to namespaces from setting off the programs of a stack,
-//! until the namespace has a policy.
+//! until the namespace has a complete policy.
 //!
 //! A submission carries its authorship to the planner. The requests that are checked here have no
 //! source, but make the members work with a stored one, which runs with their own privileges if a
@@ -9,7 +9,7 @@
 //! member.
 
 use anneal_changes::submission::namespace;
-use anneal_policy::{Authorship, Policy, PolicyScope};
+use anneal_policy::{Authorship, Policy, PolicyScope, is_complete};
 use anneal_statemachine::access::Role;
 use tonic::{Request, Status};
 
@@ -69,7 +69,8 @@ impl Api {
         }
         begin_read(&self.replica, false).await?;
         let policy = self.replica.read(|state| Policy::stored(state, namespace));
-        Ok(policy.is_none().then_some(namespace))
+        let is_restricted = !policy.is_some_and(|(rules, _)| is_complete(&rules));
+        Ok(is_restricted.then_some(namespace))
     }
 
     async fn check_restricted(&self, namespace: &str, name: &str) -> Result<(), Status> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anneal_changes::submission::{SubmitError, from_compliance_error};
 use anneal_changes::submitter::{Authorship, ChangeContext};
-use anneal_policy::{POOL_LABEL, Policy, Rule, ineffective_exclusions};
+use anneal_policy::{POOL_LABEL, Policy, Rule, ineffective_exclusions, is_complete};
 use anneal_proto::v1::{self, PolicyWarning};
 use anneal_resource::compliance::{Compliance, ComplianceError};
 use anneal_statemachine::{
@@ -176,10 +176,14 @@ fn missing_user(policy: &Policy, rules: &v1::NamespacePolicy) -> Option<PolicyWa
     } else {
         "add --user to use a separate OS user"
     };
-    let message = format!(
+    let mut message = format!(
         "the policy allows commands, files or plugins, which have the Anneal server's OS \
          privileges and so can bypass the policy: {advice}"
     );
+    if !is_complete(rules) {
+        message += ". Until then, a role that is limited to namespaces gets no host access, and \
+                    only what the policy names or the `restricted` preset allows";
+    }
     (runs_programs && policy.user.is_none()).then(|| warning("user", "", message))
 }
 

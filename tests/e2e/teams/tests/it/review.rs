@@ -22,6 +22,9 @@ use tempfile::TempDir;
 
 const HINT: &str = "requires an approved plan";
 
+/// Trusts the roles of a namespace with everything, which unlike `--user` needs no root.
+const ALLOW_ALL: &str = "--allow-type * --allow-provider * --allow-provisioner *";
+
 /// A cluster with an administrator, the planner `ci`, and the operators `ann` and `ben`.
 struct Team {
     cluster: Cluster,
@@ -50,7 +53,9 @@ impl Team {
         let host = TempDir::with_prefix("anneal-test-").unwrap();
         let cluster = Cluster::start_with(host_variables(&host), size, &[]);
         let admin = User::connect(&cluster, &host, String::new());
-        admin.ok("namespace set default --host-access deny");
+        admin.ok(&format!(
+            "namespace set default {ALLOW_ALL} --host-access deny"
+        ));
         let user = |name, role| User::connect(&cluster, &host, admin.create_token(name, role));
         let (ci, ann, ben) = (
             user("ci", "planner"),

@@ -57,7 +57,8 @@ fn apply_net(project: &Project) {
 pub(crate) fn with_token(project: &Project, grants: &str) -> Anneal {
     if grants.starts_with("--role operator --namespace default") {
         // Without a policy, the token could not read a backend.
-        project.ok(&["namespace", "set", "default"]);
+        let set = "namespace set default --allow-type * --allow-provider * --allow-provisioner *";
+        project.ok(&Vec::from_iter(set.split(' ')));
     }
     let command = format!("token create {grants}");
     let token = project.ok(&Vec::from_iter(command.split(' '))).out;

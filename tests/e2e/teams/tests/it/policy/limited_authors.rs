@@ -78,6 +78,15 @@ fn limited_role_starts_no_program_through_any_request() {
     team.ok(&words("stack pause site"));
     assert_restricted(&team, "stack resume site");
 
+    // A rule that only tightens grants nothing.
+    for rule in ["--max-stacks 50", "--deny-type Anneal::Process"] {
+        run(&project, &format!("namespace set default {rule}"));
+        assert_restricted(&team, "up new -f command.yaml");
+        assert_restricted(&team, "resource restart site a");
+        run(&project, "stack check site");
+        run(&project, "namespace unset default");
+    }
+
     // Keep: a policy decides instead, and its removal restricts the team's stack again.
     run(&project, "namespace set default --allow-type Anneal::*");
     team.ok(&words("up new -f command.yaml"));

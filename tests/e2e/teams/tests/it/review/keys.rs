@@ -266,7 +266,8 @@ fn rejected_review_keeps_the_key_incomplete_until_it_is_withdrawn() {
 #[test]
 fn secrets_reach_only_approved_code_in_the_named_namespaces() {
     let team = start(1);
-    team.admin.ok("namespace set shop --host-access allow");
+    team.admin
+        .ok(&format!("namespace set shop {}", super::ALLOW_ALL));
     let create = |name: &str| {
         let options = "--role operator --namespace default --namespace shop";
         let created = team.admin.json(&format!("token create {name} {options}"));

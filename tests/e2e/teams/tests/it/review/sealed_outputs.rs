@@ -157,7 +157,8 @@ async fn roles_of_the_caller_limit_what_a_reader_gets() {
     let public = plan(&ci, &app(BY_NAME, "NET.label", &[&source])).await;
     assert!(text(&public).contains("\"first\""));
 
-    team.admin.ok("namespace set other --host-access allow");
+    team.admin
+        .ok(&format!("namespace set other {}", super::ALLOW_ALL));
     let token = team
         .admin
         .json("token create eve --role operator --namespace other");
