@@ -29,7 +29,7 @@ pub(crate) fn traits(type_name: &str) -> TypeTraits {
     };
     match type_name {
         // A host-bound type, like files and processes.
-        "file" => TypeTraits {
+        "file" | "Anneal::Directory" | "Anneal::File" => TypeTraits {
             host_bound: true,
             id_is_name: true,
             ..plain
