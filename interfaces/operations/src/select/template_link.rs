@@ -69,7 +69,9 @@ fn check_link(
                 "stack {name} belongs to {linked}, but this template is {location}, in another \
                  repository"
             ),
-            format!("{separate}\n  {moved}"),
+            format!(
+                "{separate}\n  if this is a clone with another URL, pass --stack {name}\n  {moved}"
+            ),
         ))),
     }
 }
