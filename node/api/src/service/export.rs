@@ -178,7 +178,10 @@ impl ExportWriter {
             && !(self.show_secrets || defaults.is_empty())
         {
             let files = head.files.iter().map(|file| &*file.content);
-            self.conceal_defaults(defaults, &head.template, files)?;
+            let omitted = self.conceal_defaults(defaults, &head.template, files)?;
+            if !omitted.is_empty() {
+                header["omitted_parameter_defaults"] = omitted.into();
+            }
         }
         // Without these options, the adopting stack would repair drift that this stack leaves alone.
         if row.options.drift == DriftPolicy::Report {
@@ -310,14 +313,16 @@ impl ExportWriter {
 
     /// Omits each of `defaults` that the root template or any nested template hides, as `environment`
     /// does with parameters. For Heat's API, masks the value instead.
+    ///
+    /// Returns the omitted names that a nested template hides. Unlike the root template, a nested one
+    /// keeps its own default in the export, and an adoption would silently deploy that default.
     fn conceal_defaults<'f>(
         &mut self,
         defaults: &mut Map<String, Value>,
         head: &str,
         files: impl Iterator<Item = &'f [u8]>,
-    ) -> Result<(), SubmitError> {
+    ) -> Result<Vec<String>, SubmitError> {
         let mut hidden = HashSet::new();
-        hidden_defaults::add_from_json(head, &mut hidden);
         for content in files {
             hidden_defaults::add_from_text(&String::from_utf8_lossy(content), &mut hidden);
         }
@@ -332,13 +337,18 @@ impl ExportWriter {
             }
             Ok(())
         })?;
+        let mut omitted = Vec::new();
+        if !self.show_defaults {
+            omitted.extend(defaults.keys().filter(|it| hidden.contains(*it)).cloned());
+        }
+        hidden_defaults::add_from_json(head, &mut hidden);
         defaults.retain(|name, value| {
             if hidden.contains(name) {
                 *value = MASK.into();
             }
             self.show_defaults || !hidden.contains(name)
         });
-        Ok(())
+        Ok(omitted)
     }
 
     /// Writes a file as text, as Heat's format requires. Adds the path to `written`, with the exact

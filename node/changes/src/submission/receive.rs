@@ -507,7 +507,7 @@ impl SubmissionReceiver {
         let mut document = None;
         let mut environments = Vec::new();
         let mut files = BTreeMap::new();
-        let mut is_export = false;
+        let mut adopted = None;
         let mut exported = ExportedState::default();
         let mut credentials = None;
         for text in self.files {
@@ -528,7 +528,6 @@ impl SubmissionReceiver {
                 Kind::Export => {
                     let text = text.into_file();
                     let export = Export::parse(&text)?;
-                    is_export = true;
                     document = Some(export.document(&text.name));
                     // Explicitly submitted environments, files, tags and imports override those of
                     // the export.
@@ -546,6 +545,7 @@ impl SubmissionReceiver {
                     let imports = std::mem::take(&mut exported.imports).into_iter();
                     let imports: Vec<_> = imports.filter(|import| !named(import)).collect();
                     header.imports.extend(imports);
+                    adopted = Some(export);
                 }
                 Kind::Environment => environments.push(text.into_file()),
                 Kind::File => {
@@ -554,9 +554,12 @@ impl SubmissionReceiver {
                 }
             }
         }
-        if is_export && header.verb() != v1::Verb::Create {
-            let message = "an exported stack can only be used to create a new stack";
-            return Err(SubmitError::Argument(message.to_owned()));
+        if let Some(export) = adopted {
+            if header.verb() != v1::Verb::Create {
+                let message = "an exported stack can only be used to create a new stack";
+                return Err(SubmitError::Argument(message.to_owned()));
+            }
+            export.check_omitted_defaults(&environments)?;
         }
         let empty_document = || SubmittedFile {
             name: String::new(),

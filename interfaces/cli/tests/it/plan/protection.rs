@@ -203,6 +203,29 @@ fn adoption_keeps_a_binary_file() {
 }
 
 #[test]
+fn adoption_does_not_reset_the_hidden_parameter_of_a_nested_template() {
+    let project = Project::new("\nresources:\n  inner: { type: inner.yaml }\n");
+    let inner = format!(
+        "heat_template_version: 2021-04-16
+parameters: {{ key: {{ type: string, hidden: true, default: changeme }} }}
+resources:
+  page: {{ type: Anneal::File, properties: {{ path: {:?}, content: {{ get_param: key }} }} }}
+",
+        project.path("page")
+    );
+    project.write("inner.yaml", inner);
+    project.write("secrets.yaml", "parameter_defaults: { key: deployed }");
+    project.run("up shop.yaml -e secrets.yaml", 0);
+    project.write("export", project.run("stack export shop", 0).stdout);
+    project.run("stack abandon shop --wait --yes", 0);
+
+    let refusal = project.run("stack adopt shop -f export --wait", 1).stderr;
+    assert_contains(&refusal, &["lacks the hidden parameter key"]);
+    project.run("stack adopt shop -f export -e secrets.yaml --wait", 0);
+    assert_eq!(project.read("page"), "deployed");
+}
+
+#[test]
 fn generated_secret_is_neither_abandoned_nor_adopted_without_its_export() {
     let template = SHOP.replace("get_param: greeting", "get_attr: [key, value]");
     let project = Project::deployed(&(template + "  key: { type: OS::Heat::RandomString }\n"));

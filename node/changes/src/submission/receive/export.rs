@@ -38,6 +38,9 @@ pub(crate) struct Export {
     /// The stateful objects of an unfinished change that `resources` lacks.
     #[serde(default)]
     omitted_objects: Vec<Value>,
+    /// The hidden `parameter_defaults` of nested templates that `environment` lacks.
+    #[serde(default)]
+    omitted_parameter_defaults: Vec<String>,
     /// Whether the export was made for a viewer, and has a mask in the place of a value.
     #[serde(default)]
     is_masked: bool,
@@ -89,6 +92,33 @@ impl Export {
                 "{name} has masked values, which adopting it would deploy: {again}. If the stack \
                  is already abandoned, replace each `{MASK}`, and remove `is_masked`"
             )));
+        }
+        Ok(())
+    }
+
+    /// Fails unless `environments` set every hidden value that the export omits. A nested template
+    /// would otherwise replace the deployed secret with its own default.
+    pub(crate) fn check_omitted_defaults(
+        &self,
+        environments: &[SubmittedFile],
+    ) -> Result<(), SubmitError> {
+        if self.omitted_parameter_defaults.is_empty() {
+            return Ok(());
+        }
+        let parse = |file: &SubmittedFile| -> Option<Value> {
+            let json = as_json(str::from_utf8(&file.data).ok()?).ok()?;
+            serde_json::from_str(&json).ok()
+        };
+        let given: Vec<Value> = environments.iter().filter_map(parse).collect();
+        for name in &self.omitted_parameter_defaults {
+            let lacks_value = |it: &Value| it["parameter_defaults"][name].is_null();
+            if given.iter().all(lacks_value) {
+                return Err(SubmitError::Argument(format!(
+                    "the export lacks the hidden parameter {name} of a nested template, which \
+                     adopting it would replace with the template's default: pass an environment \
+                     that sets {name} under `parameter_defaults`"
+                )));
+            }
         }
         Ok(())
     }
