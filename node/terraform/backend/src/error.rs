@@ -10,7 +10,11 @@ pub enum Error {
     Settings(String),
     /// No usable credentials were found.
     Credentials(String),
-    /// A request failed, or the server rejected the request.
+    /// The server has refused the credentials, or their absence.
+    Denied(String),
+    /// The server has reported a temporary failure.
+    Unavailable(String),
+    /// A request failed, or the server rejected the request for another reason.
     Request(String),
     /// The object exists, but is not a readable state.
     State(String),
@@ -20,6 +24,8 @@ impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (Self::Settings(message)
         | Self::Credentials(message)
+        | Self::Denied(message)
+        | Self::Unavailable(message)
         | Self::Request(message)
         | Self::State(message)) = self;
         f.write_str(message)

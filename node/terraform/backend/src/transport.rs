@@ -167,13 +167,22 @@ impl Response {
     /// Returns the error for an unexpected status.
     pub(crate) fn error(&self) -> Error {
         let code = self.code().map(|code| format!(" ({code})"));
-        let advice = match self.status.as_u16() {
-            300..=399 => "; Anneal follows no redirects, so check the address and the region",
-            401 | 403 => "; check the credentials and their permissions",
-            _ => "",
-        };
-        let (server, status, code) = (&self.server, self.status, code.unwrap_or_default());
-        Error::Request(format!("{server} answered {status}{code}{advice}"))
+        let code = code.unwrap_or_default();
+        let answer = format!("{} answered {}{code}", self.server, self.status);
+        match self.status.as_u16() {
+            300..=399 => Error::Request(format!(
+                "{answer}; Anneal follows no redirects, so check the address and the region"
+            )),
+            401 | 403 => Error::Denied(format!(
+                "{answer}; check the credentials and their permissions"
+            )),
+            _ if self.is_temporary_failure() => Error::Unavailable(answer),
+            _ => Error::Request(answer),
+        }
+    }
+
+    fn is_temporary_failure(&self) -> bool {
+        matches!(self.status.as_u16(), 429 | 500 | 502..=504)
     }
 
     pub(crate) fn success(self) -> Result<Self, Error> {
@@ -299,7 +308,7 @@ impl Transport {
         loop {
             let result = self.attempt(&request, headers.clone()).await;
             let is_temporary = match &result {
-                Ok(response) => matches!(response.status.as_u16(), 429 | 500 | 502..=504),
+                Ok(response) => response.is_temporary_failure(),
                 Err(Failure::Transport(error)) => !error.is_timeout(),
                 Err(Failure::TooLarge) => false,
             };

@@ -49,6 +49,15 @@ fn refusal(reason: &str) -> Diagnostic {
     Diagnostic::error(format!("cannot publish the state: {reason}")).with_detail(OPT_OUT)
 }
 
+/// Tells why a new stack has declined the offer of a backend. `advice` may be empty.
+fn declined_warning(reason: &str, advice: &str) -> Diagnostic {
+    let summary = format!("the new stack does not publish its state: {reason}");
+    Diagnostic::warning(summary).with_detail(format!(
+        "{advice}Other tools will not find this stack's state in the backend. If they need it, \
+         remove the cause, and apply with --publish-state."
+    ))
+}
+
 impl Publishing {
     /// Decides what the request's mode means for its stack. A request that names a backend but no
     /// mode offers that backend to a new stack. `declined` is the answer of an earlier plan that
@@ -77,18 +86,15 @@ impl Publishing {
             Some(true) => return Ok(decline(None)),
             None => {}
         }
-        let accepted = with_mode(Mode::On).map_err(str::to_owned).and_then(|it| {
-            let check = |after| Check::new(request, after).vacant();
-            it.after.as_ref().map_or(Ok(()), check)?;
-            Ok(it)
-        });
-        Ok(accepted.unwrap_or_else(|reason| {
-            let summary = format!("the new stack does not publish its state: {reason}");
-            decline(Some(Diagnostic::warning(summary).with_detail(
-                "Other tools will not find this stack's state in the backend. If they need it, \
-                 remove the cause, and apply with --publish-state.",
-            )))
-        }))
+        let accepted = match with_mode(Mode::On) {
+            Ok(accepted) => accepted,
+            Err(reason) => return Ok(decline(Some(declined_warning(reason, "")))),
+        };
+        let obstacle = match &accepted.after {
+            Some(after) => Check::new(request, after).obstacle()?,
+            None => None,
+        };
+        Ok(obstacle.map_or(accepted, |warning| decline(Some(warning))))
     }
 
     fn none(before: Option<Destination>, mode: Mode) -> Self {

@@ -15,7 +15,7 @@ use anneal_tf_backend::{
 use anneal_tf_plan::ResourceChange;
 use anneal_tf_syntax::Diagnostic;
 
-use super::{OPT_OUT, objects};
+use super::{OPT_OUT, declined_warning, objects};
 use crate::remote_state::{HTTP_TYPE, fingerprint, imported_state};
 
 /// Number of further reads before a write or a lock counts as someone else's. This member's copy of
@@ -64,21 +64,28 @@ impl<'a> Check<'a> {
         Ok(())
     }
 
-    /// Checks that the backend is empty, or holds the state that the new stack imports. Fails with
-    /// the reason otherwise, also if the backend cannot be read.
-    pub(super) fn vacant(&self) -> Result<(), String> {
+    /// Returns a warning unless the backend is empty, or holds the state that the new stack imports.
+    /// Fails during an outage of the backend, because the stack would keep the answer after it.
+    pub(super) fn obstacle(&self) -> Result<Option<Diagnostic>, Diagnostic> {
         let name = &self.destination.name;
         let _operation = activity::begin(READING);
-        let found = self.connect_and_read();
-        let found = found.map_err(|reason| format!("cannot read {name}: {reason}"))?;
+        let found = match self.connect_and_read() {
+            Ok(found) => found,
+            Err(error @ Error::Unavailable(_)) => return Err(self.unreadable(&error)),
+            Err(error) => {
+                let reason = format!("cannot read {name}: {error}");
+                return Ok(Some(declined_warning(&reason, &self.advice(&error))));
+            }
+        };
         let Some(state) = found.state.filter(|state| !state.is_empty()) else {
-            return Ok(());
+            return Ok(None);
         };
         let imported = imported_state(self.request);
         if imported.is_some() && imported == fingerprint(&state) {
-            return Ok(());
+            return Ok(None);
         }
-        Err(format!("{name} holds another state"))
+        let reason = format!("{name} holds another state");
+        Ok(Some(declined_warning(&reason, "")))
     }
 
     /// Checks the backend of a stack that starts or resumes publishing. Returns the state that will
@@ -102,7 +109,8 @@ impl<'a> Check<'a> {
         // An incremental plan lacks some objects. If that plan fails here, a full plan follows.
         let lost = objects::only_in_state(self.request, changes, &state.bytes);
         // The parser's message could quote a secret.
-        let lost = lost.ok_or_else(|| self.unreadable("the state is malformed"))?;
+        let malformed = || self.unreadable(&Error::State("the state is malformed".to_owned()));
+        let lost = lost.ok_or_else(malformed)?;
         if lost.is_empty() {
             return Ok(Some(state));
         }
@@ -122,7 +130,7 @@ impl<'a> Check<'a> {
     /// Reads the backend, and fails if someone else holds the lock.
     fn read(&self, expects_own_state: bool) -> Result<Found, Diagnostic> {
         let _operation = activity::begin(READING);
-        let read = || (self.connect_and_read()).map_err(|reason| self.unreadable(&reason));
+        let read = || (self.connect_and_read()).map_err(|error| self.unreadable(&error));
         let mut found = read()?;
         for _ in 0..REREADS {
             if found.holder.is_none() && (found.may_overwrite || !expects_own_state) {
@@ -149,15 +157,20 @@ impl<'a> Check<'a> {
             )))
     }
 
-    fn connect_and_read(&self) -> Result<Found, String> {
+    fn backend(&self) -> Result<Backend, Error> {
+        serde_json::from_str(&self.destination.backend)
+            .map_err(|_| Error::Settings("the stored settings are invalid".to_owned()))
+    }
+
+    fn connect_and_read(&self) -> Result<Found, Error> {
         let allowed = self.request.policy.check_type(HTTP_TYPE);
-        allowed.map_err(|violation| format!("a backend is read over HTTP, and {violation}"))?;
-        let backend = serde_json::from_str::<Backend>(&self.destination.backend);
-        let backend = backend.map_err(|_| "the stored settings are invalid".to_owned())?;
+        allowed.map_err(|violation| {
+            Error::Settings(format!("a backend is read over HTTP, and {violation}"))
+        })?;
+        let backend = self.backend()?;
         let environment = Environment::of(self.request.sandbox);
         let connection = unless_cancelled(backend.connect(&environment));
         block_on(async { self.read_once(&connection.await?).await })
-            .map_err(|error| error.to_string())
     }
 
     async fn read_once(&self, connection: &Connection) -> Result<Found, Error> {
@@ -233,9 +246,30 @@ impl<'a> Check<'a> {
         )
     }
 
-    fn unreadable(&self, reason: &str) -> Diagnostic {
-        self.refusal(&format!("cannot read the backend: {reason}"))
-            .with_detail(OPT_OUT)
+    fn unreadable(&self, error: &Error) -> Diagnostic {
+        self.refusal(&format!("cannot read the backend: {error}"))
+            .with_detail(format!("{}{OPT_OUT}", self.advice(error)))
+    }
+
+    /// Returns a line that says how to publish despite `error`, or an empty string.
+    fn advice(&self, error: &Error) -> String {
+        match error {
+            Error::Unavailable(_) => "Repeat this command once the backend answers.\n".to_owned(),
+            Error::Credentials(_) | Error::Denied(_) => {
+                let kind = self.backend().map(|it| it.kind).unwrap_or_default();
+                let prefix = match kind.as_str() {
+                    "s3" => "AWS",
+                    "gcs" => "GOOGLE",
+                    "azurerm" => "ARM",
+                    _ => "TF_HTTP",
+                };
+                format!(
+                    "A cluster reads the backend with its own credentials. To use yours, add \
+                     --pass-env '{prefix}_*'.\n"
+                )
+            }
+            Error::Settings(_) | Error::Request(_) | Error::State(_) => String::new(),
+        }
     }
 
     fn refusal(&self, reason: &str) -> Diagnostic {

@@ -23,6 +23,8 @@ struct Stored {
     refused_locks: usize,
     /// If set, a read is forbidden.
     forbids_reads: bool,
+    /// If set, every request fails temporarily.
+    is_down: bool,
     /// If set, the response to a refused lock does not describe the holder.
     hides_holder: bool,
     /// If set, a publication cannot release its lock, except at the path `/new`.
@@ -122,6 +124,7 @@ fn answer(mut stream: TcpStream, stored: &Mutex<Stored>) -> Option<()> {
     let login = (head.iter()).find_map(|line| line.strip_prefix("authorization: Basic "));
     (stored.logins).extend(login.map(|login| (method.to_owned(), login.to_owned())));
     let (status, reply) = match (method, stored.lock.clone()) {
+        _ if stored.is_down => (503, Value::Null),
         ("GET", _) if stored.forbids_reads => (403, Value::Null),
         ("GET", _) if stored.state.is_null() => (404, Value::Null),
         ("GET", _) => (200, stored.state.clone()),

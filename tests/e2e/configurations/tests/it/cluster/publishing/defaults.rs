@@ -75,6 +75,27 @@ fn new_stack_publishes_only_over_nothing_or_over_the_state_that_it_imports() {
 }
 
 #[test]
+fn outage_delays_a_new_stack_and_refused_credentials_name_the_flag() {
+    let backend = Backend::start();
+    let project = backend.project(SOURCE).served();
+    let start = "apply --yes --start-empty";
+
+    backend.stored().forbids_reads = true;
+    let plan = ok(&project, "plan --start-empty");
+    assert!(plan.contains("--pass-env 'TF_HTTP_*'"), "{plan}");
+    backend.stored().forbids_reads = false;
+
+    backend.stored().is_down = true;
+    let error = project.fails(&words(start));
+    assert!(error.contains("once the backend answers"), "{error}");
+    ok(&project, "plan --start-empty --publish-state=false");
+    backend.stored().is_down = false;
+
+    ok(&project, start);
+    assert_eq!(published_value(&backend), 1);
+}
+
+#[test]
 fn state_that_must_be_encrypted_is_never_published() {
     let backend = Backend::start();
     let project = backend.project(SOURCE);
