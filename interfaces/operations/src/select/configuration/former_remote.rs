@@ -62,9 +62,11 @@ pub(crate) fn conflict(ctx: &Context<'_>, stack: &v1::Stack) -> Conflict {
              remote, so a new stack would create its objects again"
         ),
         format!(
-            "if the repository was renamed or moved, run in the directory: {program} apply \
-             {dashes}stack {name} {dashes}move-identity\n  if this is a fork with objects of its \
-             own, pass {dashes}stack with another name"
+            "if this clone still has the repository's old address, run: git remote set-url origin \
+             NEW_URL\n  if this clone has the new address of a renamed or moved repository, run in \
+             the directory: {program} apply {dashes}stack {name} {dashes}move-identity\n  if this \
+             is a fork with objects of its own, run `{program} apply` in the directory, and pass \
+             {dashes}stack with another name"
         ),
     )
 }

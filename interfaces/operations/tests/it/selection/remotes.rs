@@ -93,6 +93,8 @@ async fn clone_with_another_remote_makes_no_second_stack() {
             panic!("{name} has no failing root");
         };
         assert_contains(problem, WAY_OUT);
+        // A clone that has missed the rename must not move the stack back.
+        assert_contains(problem, "git remote set-url");
     }
 
     // A fork names its own stack.
