@@ -7,11 +7,22 @@
 use std::borrow::Cow;
 
 use anneal_client::{Client, Error, Read, ResourceName, StackName};
-use anneal_tf_modules::address::InstanceAddress;
+use anneal_tf_modules::address::{InstanceAddress, ResourceMode};
 
 /// Returns `true` for the properties and attributes that Anneal adds for its own use.
 pub fn is_reserved(name: &str) -> bool {
     matches!(name, "$terraform" | "$types")
+}
+
+/// Returns `true` for the resource of a data source, and for one that checks conditions, such as
+/// `a.b:precondition`. Such a resource manages no object, and no plan lists it as a change.
+pub(crate) fn manages_nothing(name: &str) -> bool {
+    let mut suffixes = [":precondition", ":postcondition", ":validation"].into_iter();
+    match suffixes.find_map(|suffix| name.strip_suffix(suffix)) {
+        Some(owner) => InstanceAddress::from_resource_name(owner).is_some(),
+        None => InstanceAddress::from_resource_name(name)
+            .is_some_and(|address| address.resource.mode == ResourceMode::Data),
+    }
 }
 
 fn is_name_char(c: char) -> bool {

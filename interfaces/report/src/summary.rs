@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anneal_client::{Goal, v1};
 
-use crate::address::with_addresses;
+use crate::address::{manages_nothing, with_addresses};
 use crate::classify;
 
 /// Maximum number of resources tracked by name. Further resources are summarized as "and more".
@@ -123,6 +123,9 @@ impl ChangeSummary {
         let Some(effect) = ResourceEffect::from_event(event) else {
             return;
         };
+        if manages_nothing(&event.resource) {
+            return;
+        }
         if let Some(before) = self.resources.get_mut(&event.resource) {
             *before = match (self.is_stack_deletion, effect) {
                 (true, ResourceEffect::Deleted) => effect,
@@ -212,6 +215,19 @@ mod tests {
             ]),
             "2 created: a, b; 1 updated: config"
         );
+    }
+
+    #[test]
+    fn data_sources_and_conditions_are_no_changes() {
+        let events = [
+            ("data.a.b", "instance_deleted"),
+            ("data.a.c:postcondition", "created"),
+            ("module.m/output.id:precondition", "updated"),
+            ("a.b", "created"),
+            ("data", "created"),
+            ("form:validation", "created"),
+        ];
+        assert_eq!(line(&events), "3 created: a.b, data, form:validation");
     }
 
     #[test]
