@@ -32,7 +32,7 @@ pub(super) fn complete(
         add_strings(selection, root, &source.text, ".")?;
     }
     let may_open_any = selection.has_unknown_path || runs_programs(config);
-    let mut warnings = Diagnostics::new();
+    let mut warnings = add_commands(selection, root, config);
     // Otherwise, nothing could open the rest of the repository, and sending it would only take time.
     if (may_open_any || selection.names_directory)
         && let Err(reason) = selection.attempt(Selection::add_repository)
@@ -120,6 +120,41 @@ fn add_strings(
         }
     }
     Ok(())
+}
+
+/// Adds the paths that commands of several lines spell out. A path over the limit is no error,
+/// because a script may name `node_modules` only to rebuild that directory.
+fn add_commands(selection: &mut Selection, root: &Path, config: &Config) -> Diagnostics {
+    let mut warnings = Diagnostics::new();
+    for node in config.modules() {
+        let sources = node.module.sources.iter();
+        for line in sources.flat_map(|source| command_lines(source.text())) {
+            let add = |it: &mut Selection| add_strings(it, root, line, &node.directory);
+            if let Err(reason) = selection.attempt(add) {
+                let summary = "the upload omits a path that a command names";
+                warnings.push(Diagnostic::warning(summary).with_detail(advice(&reason)));
+            }
+        }
+    }
+    warnings
+}
+
+/// Returns the lines of the heredocs that set a `command`, without the shell's comments. Other
+/// heredocs do not count: a path in `user_data` belongs to another machine.
+fn command_lines(text: &str) -> Vec<&str> {
+    let mut found = Vec::new();
+    let mut lines = text.lines().map(str::trim);
+    while let Some(line) = lines.next() {
+        if let Some((name, value)) = line.split_once('=')
+            && name.trim_end() == "command"
+            && let Some(marker) = value.trim_start().strip_prefix("<<")
+        {
+            let marker = marker.trim_start_matches('-');
+            let body = lines.by_ref().take_while(|line| *line != marker);
+            found.extend(body.filter(|line| !line.starts_with('#')));
+        }
+    }
+    found
 }
 
 /// Returns whether the configuration runs a program, which may open any file.

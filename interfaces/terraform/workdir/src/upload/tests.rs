@@ -281,6 +281,27 @@ fn ignored_file_is_uploaded_if_the_configuration_names_it() {
     );
 }
 
+#[test]
+fn command_in_a_heredoc_gets_the_ignored_paths_that_it_names() {
+    let main = r#"
+        resource "a_b" "a" {
+          user_data = <<-EOT
+            . ./.env
+          EOT
+          provisioner "local-exec" {
+            command = <<-EOT
+              # Not ../../a.key
+              sync ../../cache target
+              rm -r ../../web/cache
+            EOT
+          }
+        }
+    "#;
+    let upload = Upload::of(main, "", "a.key cache/a web/cache/huge envs/app/.env");
+    assert_eq!(upload.names, ["cache/a"]);
+    assert!(upload.warnings.contains("a path that a command names"));
+}
+
 const PROGRAM: &str = r#"data "external" "a" { program = ["true"] }"#;
 
 #[test]
