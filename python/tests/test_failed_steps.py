@@ -174,8 +174,8 @@ CHARGE = """
             os._exit(1)
 
     if sys.argv[1] == "attach":
-        anneal.attach("charge").wait()
-    with anneal.flow("charge") as flow:
+        anneal.attach(sys.argv[2]).wait()
+    with anneal.flow(sys.argv[2]) as flow:
         charge()
     flow.wait()
     """
@@ -184,11 +184,12 @@ CHARGE = """
 @pytest.mark.parametrize("has_other_worker", [False, True])
 def test_crashed_step_is_repeated_by_the_next_run_but_not_by_another_worker(sandbox: Sandbox, *, has_other_worker: bool) -> None:
     script = sandbox.write("charge.py", CHARGE)
-    sandbox.run(script, "crash", check=False)
+    name = f"charge-{has_other_worker}"
+    sandbox.run(script, "crash", name, check=False)
     if has_other_worker:
-        assert "was interrupted and may have had an effect" in sandbox.run(script, "attach", check=False).stderr
+        assert "was interrupted and may have had an effect" in sandbox.run(script, "attach", name, check=False).stderr
     assert sandbox.lines("journal") == ["charge"]
-    sandbox.run(script, "run")
+    sandbox.run(script, "run", name)
     assert sandbox.lines("journal") == ["charge", "charge"]
 
 
