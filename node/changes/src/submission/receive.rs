@@ -554,7 +554,7 @@ impl SubmissionReceiver {
                 }
             }
         }
-        if let Some(export) = adopted {
+        if let Some(export) = &adopted {
             if header.verb() != v1::Verb::Create {
                 let message = "an exported stack can only be used to create a new stack";
                 return Err(SubmitError::Argument(message.to_owned()));
@@ -582,7 +582,7 @@ impl SubmissionReceiver {
             credentials,
             requested_by: String::new(),
             memory: self.memory,
-            is_export,
+            is_export: adopted.is_some(),
             exported,
         })
     }
