@@ -79,7 +79,7 @@ async fn only_the_choice_to_keep_generated_files_accepts_orphans() {
         (GeneratedFiles::Clean, ""),
         (GeneratedFiles::Keep, "orphaned_file"),
     ] {
-        let mut project = Project::deployed(&[("main.tf", MAIN)]).await;
+        let project = Project::deployed(&[("main.tf", MAIN)]).await;
         let plan = Reply::Plan(Ok(changes("p1", &["update data"])));
         project.cluster.script([plan, COMMIT]);
         let arguments = argument(".").with(|it| it.terraform.generated_files = choice);

@@ -178,7 +178,7 @@ impl Cluster {
             has_actions,
             false,
             self.outputs.clone(),
-            BTreeMap::new(),
+            BTreeSet::new(),
             self.room.get(),
         );
         staged.unwrap().bundle
