@@ -4,6 +4,14 @@ use crate::StateMachine;
 use crate::id::StackId;
 use crate::record::{Record, RecordKey, RecordKind};
 
+/// A summary of the instances of a stack that runs no action.
+#[derive(Default)]
+struct SettledObjects {
+    /// The log index of the latest change to any instance.
+    last_change: u64,
+    count: u64,
+}
+
 impl StateMachine {
     pub fn record(&self, kind: RecordKind, namespace: &str, name: &str) -> Option<&Record> {
         self.state.records.get(kind, namespace, name)
@@ -19,11 +27,32 @@ impl StateMachine {
     /// objects, or `None` while a change is only partly stored or an action is running. Visits every
     /// instance.
     pub fn objects_version(&self, id: StackId) -> Option<String> {
-        let stack = self.stack(id)?;
-        if stack.running > 0 || self.has_pending_changes(id) {
+        let row = self.stack(id)?.row;
+        let objects = self.settled_objects(id)?;
+        let submitted = row.last_action.map_or(0, |last| last.since);
+        let newest = objects.last_change.max(submitted);
+        Some(format!("{}.{newest}.{}", row.revision.0, objects.count))
+    }
+
+    /// Returns whether the stack still has the revision and the objects that it had at `version`, an
+    /// earlier result of [`Self::objects_version`]. Submissions without changes do not count.
+    pub fn has_objects_of(&self, id: StackId, version: &str) -> bool {
+        let (Some(stack), Some(objects)) = (self.stack(id), self.settled_objects(id)) else {
+            return false;
+        };
+        let parts = Vec::from_iter(version.split('.').map(|part| part.parse::<u64>().ok()));
+        let &[Some(revision), Some(newest), Some(count)] = parts.as_slice() else {
+            return false;
+        };
+        // A later change or create has a higher log index, and a removal lowers the count.
+        revision == stack.row.revision.0 && objects.last_change <= newest && objects.count == count
+    }
+
+    fn settled_objects(&self, id: StackId) -> Option<SettledObjects> {
+        if self.stack(id)?.running > 0 || self.has_pending_changes(id) {
             return None;
         }
-        let (mut newest, mut count) = (stack.row.last_action.map_or(0, |last| last.since), 0_u64);
+        let mut objects = SettledObjects::default();
         let resources = self.resources_after(id, None);
         for resource in resources.filter_map(|resource| self.resource(resource)) {
             for instance in resource
@@ -31,11 +60,11 @@ impl StateMachine {
                 .into_iter()
                 .chain(self.deposed(resource.id))
             {
-                newest = newest.max(instance.row.last_change);
-                count += 1;
+                objects.last_change = objects.last_change.max(instance.row.last_change);
+                objects.count += 1;
             }
         }
-        Some(format!("{}.{newest}.{count}", stack.row.revision.0))
+        Some(objects)
     }
 
     /// Returns the records of `namespace`, or of all namespaces, in key order.

@@ -104,6 +104,10 @@ fn deleted_stack_remains_until_its_publication_record_is_removed() {
     let id = member.machine.stack_named("web", "shop").unwrap();
     let created = member.machine.publication(id).unwrap().version;
     let converged = member.machine.objects_version(id).unwrap();
+    assert!(member.machine.has_objects_of(id, &converged));
+    for other in ["", "1.lock", "9.9.0", "1.9.1"] {
+        assert!(!member.machine.has_objects_of(id, other), "{other}");
+    }
 
     member.apply(change(
         2,

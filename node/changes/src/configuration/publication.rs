@@ -69,7 +69,10 @@ impl PublicationRecord for ReplicaPublication {
     }
 
     fn request_attempt(&self) {
-        self.make_due(|_, outcome| outcome == Outcome::Published);
+        // Without credentials, the attempt could only report a current state as unpublished.
+        self.make_due(|row, outcome| {
+            outcome == Outcome::Published && !row.options.lacks_check_credentials
+        });
     }
 
     fn request_retry(&self, is_apply: bool) {

@@ -73,6 +73,8 @@ pub(crate) struct Attempt<'a> {
     environment: Environment,
     /// Why the stack's credentials are unavailable for now, if so.
     obstacle: Option<String>,
+    /// Whether no retry can bring the credentials back, as when the run that passed them has ended.
+    has_lost_credentials: bool,
     /// Whether `environment` may have credentials that only read. See [`Self::allow_writes`].
     only_compares: bool,
     progress: Publication,
@@ -107,6 +109,7 @@ impl<'a> Attempt<'a> {
         };
         let run = context.runs.current(stack, purpose);
         let obstacle = obstacle(&run);
+        let has_lost_credentials = matches!(run.credentials, Some(Err(_))) && obstacle.is_none();
         let sandbox = sandbox.with_run(run);
         let saved = progress.clone();
         // An earlier leader's lock may have been broken while the cluster was down.
@@ -121,6 +124,7 @@ impl<'a> Attempt<'a> {
             is_destroyed,
             environment: Environment::of(&sandbox),
             obstacle,
+            has_lost_credentials,
             only_compares,
             saved,
             progress,
@@ -199,6 +203,11 @@ impl<'a> Attempt<'a> {
         let destination = self.destination();
         self.check_version(version)?;
         let destination = destination?;
+        // An apply without changes records no run, so its credentials end with its plan. That plan
+        // has read the backend, and nothing is left to write.
+        if self.has_lost_credentials && self.has_published_objects() {
+            return Ok(());
+        }
         // No further action starts once this is saved.
         self.progress.locked_revision = 0;
         self.switch_to(&destination).await?;
@@ -242,6 +251,14 @@ impl<'a> Attempt<'a> {
             )),
             problem => problem,
         })
+    }
+
+    /// Returns whether the last publication has succeeded, and wrote the stack's present objects.
+    fn has_published_objects(&self) -> bool {
+        let version = &self.progress.version;
+        self.only_compares
+            && self.progress.outcome() == Outcome::Published
+            && (self.context.replica).read(|state| state.has_objects_of(self.stack, version))
     }
 
     /// Makes the record refer to `destination`. Fails while a conflict stops publishing there.

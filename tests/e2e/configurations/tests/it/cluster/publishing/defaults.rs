@@ -1,5 +1,7 @@
 //! Tests whether a new stack publishes if nobody passes `--publish-state`.
 
+use std::time::Duration;
+
 use anneal_test_configurations::{Project, ROOT};
 use serde_json::{Value, json};
 
@@ -93,6 +95,27 @@ fn outage_delays_a_new_stack_and_refused_credentials_name_the_flag() {
 
     ok(&project, start);
     assert_eq!(published_value(&backend), 1);
+}
+
+#[test]
+fn job_that_changes_nothing_succeeds_after_the_passed_credentials_have_ended() {
+    let backend = Backend::start();
+    let project = backend.project(SOURCE).served();
+    let mut variables = project.variables();
+    variables.push(("JOB_TOKEN".into(), "token-of-the-job".to_owned()));
+    let job = project.anneal().with_variables(variables);
+    let apply = "apply --yes --pass-env JOB_TOKEN";
+    job.ok(&words(&format!("{apply} --start-empty")));
+
+    // The member forgets the first job's credentials in the background.
+    for _ in 0..3 {
+        std::thread::sleep(Duration::from_secs(2));
+        job.ok(&words(apply));
+    }
+    assert_eq!(backend.summary(), json!([1, ["a"], 1]));
+
+    job.ok(&words(&format!("{apply} --var value=2")));
+    assert_eq!(published_value(&backend), 2);
 }
 
 #[test]
