@@ -106,9 +106,12 @@ pub async fn run(program: Program, command: &Workspace, places: &Places) -> Outc
         Workspace::New(name) | Workspace::Select { name, .. } => select(places, name)
             .map(|()| format!("Created and switched to workspace \"{name}\"!\n")),
         Workspace::Delete(name) => {
-            let is_in_backend = check_deletion(program, name, &selected, places).await?;
-            if !names.contains(name) {
-                return if is_in_backend || places.is_cluster {
+            let state = delete_from_backend(program, name, &selected, places).await?;
+            if names.contains(name) {
+                let path = places.records().join(name);
+                fs::remove_file(&path).map_err(|error| failed("remove", &path, &error))?;
+            } else if state != EmptyState::Deleted {
+                return if state == EmptyState::Kept || places.is_cluster {
                     Ok(format!(
                         "Workspace \"{name}\" has no stack or record to delete.\n"
                     ))
@@ -116,21 +119,27 @@ pub async fn run(program: Program, command: &Workspace, places: &Places) -> Outc
                     Err(Failure::new(format!("Workspace \"{name}\" doesn't exist.")))
                 };
             }
-            let path = places.records().join(name);
-            fs::remove_file(&path).map_err(|error| failed("remove", &path, &error))?;
             Ok(format!("Deleted workspace \"{name}\"!\n"))
         }
     }
 }
 
-/// Fails if the workspace `name` is in use, or may have objects. Returns whether the backend has an
-/// empty state for the workspace.
-async fn check_deletion(
+/// What has become of a deleted workspace's state in the backend.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum EmptyState {
+    NotFound,
+    Deleted,
+    Kept,
+}
+
+/// Deletes the empty state that the workspace's destroyed stack has published. Fails if the
+/// workspace `name` is in use, or may have objects.
+async fn delete_from_backend(
     program: Program,
     name: &str,
     selected: &str,
     places: &Places,
-) -> Outcome<bool> {
+) -> Outcome<EmptyState> {
     let refuse = |reason: &str, hint: String| {
         Err(Failure::with_hint(
             format!("cannot delete the workspace {name}: {reason}"),
@@ -158,28 +167,39 @@ async fn check_deletion(
         return refuse("Terraform has a state for the workspace", hint);
     }
     let Some(backend) = &places.backend else {
-        return Ok(false);
+        return Ok(EmptyState::NotFound);
     };
-    let hint =
-        "Anneal deletes no state from a backend; use the real OpenTofu or Terraform for that";
-    let state = backend.peek_workspace(name).await;
-    let has_state = state.is_ok();
-    let reason = match state {
-        Ok(None) => return Ok(false),
+    let hint = "to delete that state, use the real OpenTofu or Terraform";
+    let warn = |reason: &str| note(&format!("warning: {reason}\n  {hint}"));
+    match backend.peek_workspace(name).await {
+        Ok(None) => Ok(EmptyState::NotFound),
         Ok(Some(state)) if state.has_objects => {
-            return refuse("its state in the backend has objects", hint.to_owned());
+            refuse("its state in the backend has objects", hint.to_owned())
         }
-        Ok(Some(_)) => "the workspace's empty state remains in the backend".to_owned(),
-        Err(reason) if backend.is_supported() => {
-            return refuse(
-                &reason,
-                "make the backend readable, and try again".to_owned(),
-            );
+        Ok(Some(state)) if state.publisher.is_some() && state.is_empty() => {
+            let Err(reason) = backend.delete_workspace(name, &state).await else {
+                return Ok(EmptyState::Deleted);
+            };
+            warn(&format!(
+                "the workspace's empty state may remain in the backend: {reason}"
+            ));
+            Ok(EmptyState::Kept)
         }
-        Err(reason) => format!("the workspace may remain in the backend: {reason}"),
-    };
-    note(&format!("warning: {reason}\n  {hint}"));
-    Ok(has_state)
+        Ok(Some(_)) => {
+            warn("the workspace's empty state remains in the backend");
+            Ok(EmptyState::Kept)
+        }
+        Err(reason) if backend.is_supported() => refuse(
+            &reason,
+            "make the backend readable, and try again".to_owned(),
+        ),
+        Err(reason) => {
+            warn(&format!(
+                "the workspace may remain in the backend: {reason}"
+            ));
+            Ok(EmptyState::NotFound)
+        }
+    }
 }
 
 fn select(places: &Places, name: &str) -> Outcome {

@@ -237,6 +237,18 @@ impl StateLocation {
         }
     }
 
+    /// Deletes the state of the workspace `name`, which [`Self::peek_workspace`] has returned.
+    ///
+    /// # Errors
+    ///
+    /// Returns the reason if the state is locked, has changed, or cannot be deleted.
+    pub async fn delete_workspace(&self, name: &str, state: &State) -> Result<(), String> {
+        let backend = self.in_workspace(name)?;
+        let backend = backend.ok_or("the backend has no workspaces")?;
+        let deleted = self.connect(&backend).await?.delete(state).await;
+        deleted.map_err(|error| error.to_string())
+    }
+
     /// Lists the workspaces of a remote backend. The result may omit `default`.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Takes Terraform's lock on a state, and replaces the state.
+//! Takes Terraform's lock on a state, and replaces or deletes the state.
 //!
 //! The caller chooses the id of its lock, and stores the id first. Locking again with the same id
 //! succeeds, which is how a caller recovers its lock after a crash or a lost response.
@@ -20,7 +20,7 @@ use crate::connection::{Backend, Client, Connection};
 use crate::environment::Environment;
 use crate::error::Error;
 use crate::http::lock_info;
-use crate::state::LockHolder;
+use crate::state::{LockHolder, State};
 use crate::transport::Request;
 
 /// The settings that decide where and how a state is written, and the variables that supply their
@@ -178,6 +178,40 @@ impl Connection {
             Client::Gcs(client) => gcs::write(client, before, state).await,
             Client::Azure(client) => azure::write(client, lock, before, state).await,
             Client::Http(client) => http::write(client, lock, state).await,
+        }
+    }
+
+    /// Takes the lock, and deletes the state. Fails unless the state is still `expected`.
+    pub async fn delete(&self, expected: &State) -> Result<(), Error> {
+        let id = uuid::Uuid::new_v4().to_string();
+        let lock = Lock::new(&id, "anneal", SystemTime::now());
+        let deleted = match self.lock(&lock).await {
+            Ok(Locking::Taken) => self.delete_locked(&lock, expected).await,
+            Ok(Locking::HeldBy(holder)) => {
+                return Err(Error::Request(format!("the state is locked by {holder}")));
+            }
+            Err(error) => Err(error),
+        };
+        // A lease ends with its blob.
+        if deleted.is_ok() && matches!(self.client, Client::Azure(_)) {
+            return Ok(());
+        }
+        let unlocked = self.unlock(&lock).await;
+        deleted.and(unlocked)
+    }
+
+    async fn delete_locked(&self, lock: &Lock, expected: &State) -> Result<(), Error> {
+        let before = self.content().await?;
+        if before.bytes != expected.bytes {
+            return Err(Error::Request("the state has changed".to_owned()));
+        }
+        match &self.client {
+            Client::S3(client) => s3::delete(client, &before).await,
+            Client::Gcs(client) => gcs::delete(client, &before).await,
+            Client::Azure(client) => azure::delete(client, lock).await,
+            Client::Http(_) => Err(Error::Request(
+                "Anneal deletes no state from the http backend".to_owned(),
+            )),
         }
     }
 }

@@ -69,6 +69,12 @@ pub(super) async fn write(
     azure.send(request).await?.success().map(drop)
 }
 
+/// Azure refuses to delete a blob that has snapshots, which may be the only copies of older states.
+pub(super) async fn delete(azure: &Azure, lock: &Lock) -> Result<(), Error> {
+    let request = Request::new(Method::DELETE, azure.url.clone()).header(LEASE_ID, &lock.id);
+    azure.send(request).await?.success().map(drop)
+}
+
 fn operation(azure: &Azure, name: &str) -> Request {
     let mut url = azure.url.clone();
     url.query_pairs_mut().append_pair("comp", name);

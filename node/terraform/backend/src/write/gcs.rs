@@ -49,3 +49,9 @@ pub(super) async fn write(gcs: &Gcs, before: &Content, state: &[u8]) -> Result<(
         .success()
         .map(drop)
 }
+
+pub(super) async fn delete(gcs: &Gcs, before: &Content) -> Result<(), Error> {
+    let request = Request::new(Method::DELETE, gcs.state_url.clone())
+        .header(IF_GENERATION, before.version(GENERATION)?.unwrap_or("0"));
+    gcs.send(request).await?.success().map(drop)
+}

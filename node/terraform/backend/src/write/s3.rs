@@ -115,6 +115,19 @@ pub(super) async fn write(s3: &S3, before: &Content, state: &[u8]) -> Result<(),
     s3.dynamodb("PutItem", input).await?.success().map(drop)
 }
 
+pub(super) async fn delete(s3: &S3, before: &Content) -> Result<(), Error> {
+    // Terraform accepts a state without a digest, but not a digest without a state.
+    if let Some(table) = s3.settings.text("dynamodb_table")? {
+        let input = json!({ "TableName": table, "Key": { "LockID": { "S": s3.digest_id() } } });
+        s3.dynamodb("DeleteItem", input).await?.success()?;
+    }
+    let mut request = Request::new(Method::DELETE, s3.url("")?);
+    if let Some(tag) = before.version("etag")? {
+        request = request.header("if-match", tag);
+    }
+    s3.send(request).await?.success().map(drop)
+}
+
 /// Returns the request that stores an object with the backend's encryption and ACL, and with the
 /// tags of the setting `tags`.
 fn put(s3: &S3, suffix: &str, tags: &str, body: &[u8]) -> Result<Request, Error> {

@@ -124,7 +124,30 @@ async fn connect(kind: &str, settings: &Json) -> Connection {
     backend(kind, settings).connect(&environment).await.unwrap()
 }
 
+/// Leaves the backend without a state and without a lock.
+async fn check_deletion(connection: &Connection) {
+    let [outdated, current] = [1, 2].map(|serial| {
+        let text = json!({ "version": 4, "serial": serial }).to_string();
+        crate::State::parse(text.into_bytes()).unwrap()
+    });
+    let writer = Lock::new("writer", "writer", SystemTime::UNIX_EPOCH);
+    assert_eq!(connection.lock(&writer).await, Ok(Locking::Taken));
+    let before = connection.content().await.unwrap();
+    connection
+        .write(&writer, &before, &current.bytes)
+        .await
+        .unwrap();
+    connection.delete(&current).await.unwrap_err();
+    connection.unlock(&writer).await.unwrap();
+    connection.delete(&outdated).await.unwrap_err();
+    assert_eq!(connection.content().await.unwrap().bytes, current.bytes);
+
+    connection.delete(&current).await.unwrap();
+    assert!(connection.content().await.unwrap().headers.is_none());
+}
+
 async fn check_protocol(connection: &Connection) {
+    check_deletion(connection).await;
     let [own, other] = ["own", "other"].map(|id| Lock::new(id, id, SystemTime::UNIX_EPOCH));
     for _ in 0..2 {
         assert_eq!(connection.lock(&own).await, Ok(Locking::Taken));

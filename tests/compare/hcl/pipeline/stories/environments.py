@@ -27,6 +27,7 @@ def closed_pull_request_removes_its_workspace(team: Team) -> None:
         job.run("tofu destroy -auto-approve")
         job.run("tofu workspace select default")
         job.run("tofu workspace delete pr-7")
+        job.read("tofu workspace list")
 
 
 def nightly_destroy(team: Team) -> None:
