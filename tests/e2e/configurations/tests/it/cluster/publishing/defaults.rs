@@ -1,8 +1,9 @@
 //! Tests whether a new stack publishes if nobody passes `--publish-state`.
 
-use std::time::Duration;
+use std::fs;
 
 use anneal_test_configurations::{Project, ROOT};
+use anneal_test_support::{TEST_TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use super::Backend;
@@ -97,6 +98,19 @@ fn outage_delays_a_new_stack_and_refused_credentials_name_the_flag() {
     assert_eq!(published_value(&backend), 1);
 }
 
+/// The member forgets the credentials of a run when it removes the run's home directory.
+fn wait_until_runs_have_ended(project: &Project) {
+    let entries = |path| fs::read_dir(path).into_iter().flatten().flatten();
+    eventually("no run has a home", TEST_TIMEOUT, || {
+        let clusters = entries(project.path("../host/runs"));
+        let mut homes = clusters.flat_map(|cluster| entries(cluster.path()));
+        match homes.find(|home| home.path().is_dir()) {
+            Some(home) => Err(home.path().display().to_string()),
+            None => Ok(()),
+        }
+    });
+}
+
 #[test]
 fn job_that_changes_nothing_succeeds_after_the_passed_credentials_have_ended() {
     let backend = Backend::start();
@@ -107,9 +121,8 @@ fn job_that_changes_nothing_succeeds_after_the_passed_credentials_have_ended() {
     let apply = "apply --yes --pass-env JOB_TOKEN";
     job.ok(&words(&format!("{apply} --start-empty")));
 
-    // The member forgets the first job's credentials in the background.
     for _ in 0..3 {
-        std::thread::sleep(Duration::from_secs(2));
+        wait_until_runs_have_ended(&project);
         job.ok(&words(apply));
     }
     assert_eq!(backend.summary(), json!([1, ["a"], 1]));
