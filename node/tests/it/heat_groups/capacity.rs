@@ -83,9 +83,9 @@ async fn failed_rolling_update_rolls_back_to_the_same_objects() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn desired_capacity_of_zero_keeps_the_members() {
+async fn desired_capacity_of_zero_empties_the_group() {
     let (heat, group) = create(json!({ "template": template(GROUP) })).await;
-    for (size, members) in [(0, 3), (0, 3), (1, 1), (0, 1)] {
+    for (size, members) in [(0, 0), (0, 0), (2, 2), (0, 0), (1, 1)] {
         let change = json!({ "parameters": { "size": size } });
         heat.update(&heat.root, change).await;
         assert_eq!(heat.list(&group, "resource_name").await.len(), members);

@@ -70,10 +70,8 @@ async fn hanging_command_is_killed_with_its_process_group() {
             .await
             .unwrap_err();
         let pids = recorded_pids(&host).ok_or_else(|| failure.message.clone())?;
-        assert_eq!(
-            failure.message,
-            format!("`create` timed out after {seconds} seconds and was killed: slow")
-        );
+        let expected = format!("`create` timed out after {seconds} seconds and was killed: slow");
+        assert_eq!(failure.message.lines().next(), Some(&*expected));
         until_all_exit(&pids).await;
         Ok(())
     })
@@ -291,8 +289,9 @@ async fn command_timeout_is_reported_before_call_deadline() {
             ));
         };
         assert_eq!(failure.verdict, FailureEffect::NothingDone, "{failure:?}");
+        let cause = failure.message.lines().next().unwrap();
         assert!(
-            failure.message.contains("timed out") && failure.message.ends_with("slow"),
+            cause.contains("timed out") && cause.ends_with("slow"),
             "{failure}"
         );
         until_all_exit(&pids).await;
