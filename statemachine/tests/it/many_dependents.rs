@@ -5,7 +5,7 @@
 
 use anneal_statemachine::command::{
     ActionResult, AssignItem, AssignWork, Change, ChangeStack, CommandKind, Consent, Difference,
-    RegisterEngine, ReportItem, ReportedObject, SetResource,
+    RegisterEngine, ReportItem, ReportedObject, SetResource, StackOptions,
 };
 use anneal_statemachine::id::{RequestId, StackId};
 use anneal_statemachine::outcome::{Outcome, StackBlocker};
@@ -37,6 +37,10 @@ fn hub_in_flight() -> (Member, StackId, CommandKind) {
         set: std::iter::once(test_resource("hub", None))
             .chain(dependents)
             .collect(),
+        options: Some(StackOptions {
+            recreates_missing: true,
+            ..StackOptions::default()
+        }),
         ..Difference::new(Consent::Submission)
     };
     member.apply(CommandKind::ChangeStack(ChangeStack {
