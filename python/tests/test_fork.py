@@ -12,7 +12,8 @@ PRELUDE = """
 import faulthandler, grpc, multiprocessing, os, sys, threading, time
 import anneal
 
-@anneal.step
+# A step can be assigned to a parent that has just exited.
+@anneal.step(lost="again")
 def record(name):
     with open("journal", "a") as journal:
         journal.write(name + "\\n")
