@@ -1,4 +1,4 @@
-//! Stops a command whose plan has a conflict, unless a person can accept the conflict.
+//! Stops a command whose plan has a conflict, unless the user can accept the conflict.
 //!
 //! Only the answer to a question accepts a conflict. An approval that was given before the conflict
 //! was shown does not: `--yes`, or a single answer for all roots of a repository.
@@ -28,7 +28,7 @@ pub(crate) fn failure(conflicts: &[Conflict]) -> Option<Failure> {
     Some(Failure::with_hint(message, hint))
 }
 
-/// Fails unless the command will ask a person, who may accept all `conflicts`.
+/// Fails unless the command will ask the user, who may accept all `conflicts`.
 pub(crate) fn require_person(
     ctx: &Context<'_>,
     execution: Execution,

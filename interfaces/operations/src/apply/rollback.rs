@@ -11,7 +11,7 @@ use crate::plan::request::PlanRequest;
 const MAX_LISTED_NAMES: usize = 10;
 
 impl PlanRequest {
-    /// Plans this rollback, and succeeds if it destroys no stateful object, or if a person approves
+    /// Plans this rollback, and succeeds if it destroys no stateful object, or if the user approves
     /// its plan. Returns the planned revision of the stack. `way_out` tells a script how to proceed.
     pub async fn confirm_destruction(&self, driver: Driver<'_>, way_out: &str) -> Outcome<u64> {
         let plan = self.compute(driver.ctx, driver.session).await?;

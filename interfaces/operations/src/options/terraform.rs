@@ -28,7 +28,7 @@ pub struct TerraformOptions {
     pub lock_timeout: Duration,
 }
 
-/// What a run on a cluster does with the files that earlier runs have generated.
+/// The treatment of the files that earlier runs on a cluster have generated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum GeneratedFiles {
     /// Keeps the files, but has a conflict if they predate the deletion of a file.

@@ -32,7 +32,7 @@ pub(crate) async fn open_deletion(
         _ => None,
     };
     let (session, stack) = match &unnamed {
-        // `Target::open` would refuse a conflict, which a person may accept with the plan.
+        // `Target::open` would refuse a conflict, which the user may accept with the plan.
         Some(file) => {
             let stack = ctx.stack(&default_stack_name(ctx.environment, file)?);
             (ctx.connector.open(purpose).await?, stack)

@@ -34,7 +34,7 @@ pub struct PlanRequest {
     pub(crate) protected: Option<ProtectedResources>,
     /// Empty with local state, and until the session is open.
     pub(crate) cluster_id: String,
-    /// What [`Self::open`] has found to contradict the request.
+    /// The conflicts that [`Self::open`] has found.
     pub(crate) conflicts: Vec<Conflict>,
 }
 

@@ -75,7 +75,7 @@ pub(super) async fn plan(
     Ok(plan)
 }
 
-/// One answer covers all roots, and so accepts no conflict.
+/// Refuses every conflict, because a single answer covers all roots.
 fn refuse_conflicts(found: &[Conflict]) -> Outcome {
     conflicts::refuse(found).map_err(|mut failure| {
         if let Failure::General { hint, .. } = &mut failure {

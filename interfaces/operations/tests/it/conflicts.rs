@@ -1,4 +1,4 @@
-//! Tests that only a person's answer accepts a conflict that a member has found.
+//! Tests that only the user's answer accepts a conflict that a member has found.
 
 use anneal_client::conflict::{Conflict, ConflictCode};
 use anneal_operations::options::GeneratedFiles;

@@ -75,7 +75,7 @@ pub struct Change {
     pub(crate) other_names: Vec<String>,
     /// The name for a new stack if it is free, because another new stack will take an earlier one.
     pub(crate) preferred_name: Option<String>,
-    /// What [`Self::select_stack`] has found to contradict the change.
+    /// The conflicts that [`Self::select_stack`] has found.
     pub(crate) conflicts: Vec<Conflict>,
 }
 

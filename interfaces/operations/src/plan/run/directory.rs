@@ -113,7 +113,7 @@ async fn plan_on_member(
             .files
             .write(ctx, &change.request, plan.files.clone())?;
         if let Some(path) = destination {
-            // Whoever applies a saved plan has approved it before, and is asked nothing.
+            // The apply of a saved plan asks no question, so it cannot accept a conflict.
             if let Some(refusal) = conflicts::failure(&Conflict::among(&plan.summary.warnings)) {
                 ctx.report(Report::ConfigurationPlan {
                     stack: &change.request.stack(),
