@@ -9,7 +9,7 @@ use crate::message::Message;
 use crate::permit::GrantUpdate;
 use crate::row::{Hold, ObservedState, ReportedDrift, StackRow};
 use crate::rules::repair_limit::{
-    awaits_directory, hold_of_unchosen_recreation, is_recreation_protected, is_recreation_unchosen,
+    hold_of_unchosen_recreation, is_recreation_protected, is_recreation_unchosen,
 };
 use crate::rules::stalled_repair::is_repair_stalled;
 use crate::state::State;
@@ -86,8 +86,7 @@ impl ApplyContext<'_> {
         {
             return false;
         }
-        let report_only = (drift_policy(self.state, id) == DriftPolicy::Report
-            || awaits_directory(self.state, id, drift))
+        let report_only = drift_policy(self.state, id) == DriftPolicy::Report
             && self.state.wanted_unless_cascaded(id);
         let hold = if report_only {
             None
@@ -174,8 +173,7 @@ impl ApplyContext<'_> {
         }
         let should_repair = drift_policy(self.state, id) == DriftPolicy::Heal
             && !row.is_repair_held()
-            && !row.consent.is_missing
-            && !awaits_directory(self.state, id, drift);
+            && !row.consent.is_missing;
         if should_repair
             && (is_recreation_protected(self.state, id, drift)
                 || is_recreation_unchosen(self.state, id, drift))
