@@ -124,7 +124,7 @@ pub async fn run(program: Program, command: &Workspace, places: &Places) -> Outc
     }
 }
 
-/// What has become of a deleted workspace's state in the backend.
+/// The result of deleting a workspace's state from the backend.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum EmptyState {
     NotFound,

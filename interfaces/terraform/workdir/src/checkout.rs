@@ -1,6 +1,6 @@
 //! Writes the files that a cluster returns into the user's checkout.
 //!
-//! The paths come from the cluster, and so from whoever applied the stack. No path may reach outside
+//! The paths come from the cluster, and so from the stack's last author. No path may reach outside
 //! the repository, into Git's or Anneal's own data, or through a symbolic link.
 
 mod history;
@@ -178,7 +178,7 @@ impl Checkout {
         let name = &*name;
         let mut mode = file.mode & 0o777;
         if let Some(mut existing) = open_existing(&directory, name)? {
-            // Whoever cannot open the user's copy must not gain access now.
+            // The new content must not be more accessible than the user's copy.
             mode &= existing.metadata()?.mode() | OWNER;
             let mut content = Vec::new();
             existing.read_to_end(&mut content)?;

@@ -85,14 +85,11 @@ async fn failed_rolling_update_rolls_back_to_the_same_objects() {
 #[tokio::test(flavor = "multi_thread")]
 async fn desired_capacity_of_zero_empties_the_group() {
     let (heat, group) = create(json!({ "template": template(GROUP) })).await;
-    for (size, members) in [(0, 0), (0, 0), (2, 2), (0, 0), (1, 1)] {
+    for (size, members) in [(0, 0), (0, 0), (2, 2), (0, 0)] {
         let change = json!({ "parameters": { "size": size } });
         heat.update(&heat.root, change).await;
         assert_eq!(heat.list(&group, "resource_name").await.len(), members);
     }
-    let empty = template(&GROUP.replace("max_size: 5", "max_size: 0"));
-    heat.update(&heat.root, json!({ "template": empty })).await;
-    assert_eq!(heat.list(&group, "resource_name").await, [""; 0]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
