@@ -1,7 +1,7 @@
 //! Facts that contradict a run.
 //!
 //! A conflict travels among the warnings of a plan, as a [`v1::Problem`] with the severity
-//! `conflict`. Unlike a warning, it stops the apply unless a person has accepted it.
+//! `conflict`. Unlike a warning, it stops the apply unless the user has accepted it.
 
 use std::fmt;
 
@@ -56,16 +56,16 @@ conflict_codes! {
 pub struct Conflict {
     /// A [`ConflictCode`], or a code of a later release.
     pub code: String,
-    /// What Anneal knows, as a phrase in lower case without a final period.
+    /// The contradicting fact, as a phrase in lower case without a final period.
     pub fact: String,
-    /// What to type or edit instead.
+    /// The command or the edit that resolves the conflict.
     pub way_out: String,
-    /// Whether a person who has seen the conflict may apply the plan all the same.
+    /// Whether a user who has seen the conflict may apply the plan all the same.
     pub is_acceptable: bool,
 }
 
 impl Conflict {
-    /// Creates a conflict that a person may accept.
+    /// Creates a conflict that the user may accept.
     pub fn new(code: ConflictCode, fact: impl Into<String>, way_out: impl Into<String>) -> Self {
         Self {
             code: code.as_str().to_owned(),
