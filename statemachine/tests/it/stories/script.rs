@@ -51,7 +51,7 @@ pub(crate) fn traits(type_name: &str) -> TypeTraits {
             ..plain
         },
         // A built-in type. Names without `::` count as the types of plugins.
-        "Anneal::Command" => plain,
+        "Anneal::Command" | "Shop::Job" => plain,
         "blind" => TypeTraits {
             can_probe: false,
             ..plain
