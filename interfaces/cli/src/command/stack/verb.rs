@@ -156,6 +156,8 @@ fn may_hold_only_record(stack: &v1::Stack, publication: &v1::Publication) -> boo
         "published" | "conflict" => false,
         // The stack keeps the lock from before its first action until it has written the state.
         "locked" => false,
+        // A change that a conflict has stopped before its first action has this status too.
+        "waiting" if !publication.problem.is_empty() => false,
         // A deletion adds no object, and an earlier `abandon` has already been accepted.
         "waiting" | "pending" => has_resources && stack.status != "deleting",
         _ => has_resources,
