@@ -21,8 +21,9 @@ from cargo import Test, UsageError, Workspace
 from tiers import Tiers, contains
 
 SETUP = Path(__file__).resolve().parents[3] / "scripts/setup.sh"
-# Most tests wait for other processes, so more tests than cores run at a time.
-SLOTS_PER_CORE = 3
+# Members and polling loops use the CPU for as long as they run, so a test that is slowed down costs
+# more. Further tests therefore start only while the CPUs are idle.
+SLOTS_PER_CORE = 1
 SLOTS_PER_IDLE_CORE = 5
 # Beyond this many tests at a time, the members that they start need too much memory.
 MAX_SLOTS = 24
@@ -33,7 +34,7 @@ def choose_slots(requested: int | None) -> execution.Slots:
     if requested is not None:
         return execution.Slots(requested, requested)
     cores = len(os.sched_getaffinity(0))
-    return execution.Slots(min(SLOTS_PER_CORE * cores, MAX_SLOTS), min(SLOTS_PER_IDLE_CORE * cores, MAX_SLOTS))
+    return execution.Slots(min(SLOTS_PER_CORE * cores + 1, MAX_SLOTS), min(SLOTS_PER_IDLE_CORE * cores, MAX_SLOTS))
 
 
 def parse_arguments() -> argparse.Namespace:

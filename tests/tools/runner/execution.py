@@ -106,10 +106,8 @@ def record_signals() -> list[int]:
     return received
 
 
-def slots_of(group: Group | None) -> int:
-    if group is None:
-        return 1
-    return 0 if group.background else group.slots
+def takes_slot(group: Group | None) -> bool:
+    return not (group and group.background)
 
 
 @dataclass(frozen=True)
@@ -127,14 +125,12 @@ def run(tests: list[Test], tiers: Tiers, tier: str, slots: Slots, logs: Path) ->
     running: list[Process] = []
 
     def used_slots() -> int:
-        return sum(slots_of(process.group) for process in running)
+        return sum(takes_slot(process.group) for process in running)
 
     def start_tests(limit: int) -> None:
         for group, queue in queues.items():
             while queue and not (group and sum(other.group is group for other in running) == group.at_once):
-                # Wait for enough slots. Starting smaller tests instead would starve this one.
-                used = used_slots()
-                if used and slots_of(group) and used + slots_of(group) > limit:
+                if takes_slot(group) and used_slots() >= limit:
                     return
                 number, test = queue.pop(0)
                 log = logs / f"{number}-{test.name[:200]}.log"

@@ -46,7 +46,6 @@ class Group:
     name: str
     tests: Selection
     packages: list[str] = field(default_factory=list)
-    slots: int = 1
     at_once: int | None = None
     background: bool = False
     target: str = "test-all"
@@ -54,8 +53,8 @@ class Group:
     def __post_init__(self) -> None:
         require(is_selection(self.tests), f"`tests` of '{self.name}' must map crates to lists of names")
         require(is_list(self.packages), f"`packages` of '{self.name}' must be a list of names")
-        for number in (self.slots, 1 if self.at_once is None else self.at_once):
-            require(isinstance(number, int) and number > 0, f"`slots` and `at_once` of '{self.name}' must be 1 or more")
+        is_positive = isinstance(self.at_once, int) and self.at_once > 0
+        require(self.at_once is None or is_positive, f"`at_once` of '{self.name}' must be 1 or more")
         require(self.background in (False, True), f"`background` of '{self.name}' must be true or false")
         require(not self.background or bool(self.at_once), f"the background group '{self.name}' needs `at_once`")
         is_verified = self.target == "verify" and list(self.tests) == [VERIFIED_CRATE]
