@@ -377,8 +377,9 @@ impl DriftCoordinator {
                 message: refused,
                 is_unhealthy: false,
             };
-            self.verifications.start_read(stack);
-            self.verifications.end_read(stack, Some(failure));
+            self.verifications.start_read(stack, target.instance);
+            self.verifications
+                .end_read(stack, target.instance, Some(failure));
         }
     }
 
@@ -478,7 +479,8 @@ impl DriftCoordinator {
                     is_of_scan: check.is_none(),
                 };
                 if pending.is_of_scan {
-                    self.verifications.start_read(pending.stack);
+                    self.verifications
+                        .start_read(pending.stack, target.instance);
                 }
                 self.pending_parts += pending.parts;
                 self.pending.insert(target.instance, pending);

@@ -3,9 +3,12 @@
 //! A change between working and failing is recorded at once. The times of successful scans are
 //! batched, so that an idle cluster writes at most one entry per minute.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
-use anneal_statemachine::{command::ScanResult, id::StackId};
+use anneal_statemachine::{
+    command::ScanResult,
+    id::{InstanceId, StackId},
+};
 
 use super::ReadFailure;
 
@@ -18,8 +21,10 @@ const MAX_REASON_CHARS: usize = 500;
 #[derive(Debug, Default)]
 struct Scan {
     started_ms: u64,
-    /// Whether a read has been requested for every object.
-    is_listed: bool,
+    /// The objects whose answers end the scan, or `None` until all objects have been listed. The
+    /// scan does not wait for later reads: if reads take longer than the interval, some read is
+    /// always unanswered.
+    awaited: Option<BTreeSet<InstanceId>>,
     is_partial: bool,
     unreadable: u64,
     reason: String,
@@ -28,7 +33,10 @@ struct Scan {
 #[derive(Debug, Default)]
 struct StackScans {
     running: Option<Scan>,
-    pending_reads: usize,
+    /// Whether the latest scan has yet to request a read for some object.
+    is_listing: bool,
+    /// The number of unanswered reads of each object.
+    pending_reads: BTreeMap<InstanceId, usize>,
     failed_scans: u32,
 }
 
@@ -45,7 +53,7 @@ pub(super) struct Verifications {
 
 impl Verifications {
     pub(super) fn start_scan(&mut self, stack: StackId, wall_ms: u64) {
-        // With a short interval, slow reads of the previous scan may never all be answered at once.
+        // A failure is reported without waiting for the slow reads of its scan.
         let previous = self.stacks.entry(stack).or_default().running.as_ref();
         if previous.is_some_and(|scan| scan.unreadable > 0) {
             self.finish(stack);
@@ -55,7 +63,8 @@ impl Verifications {
             started_ms: wall_ms,
             ..Scan::default()
         };
-        scans.running.get_or_insert_with(started).is_listed = false;
+        scans.running.get_or_insert_with(started);
+        scans.is_listing = true;
     }
 
     /// Keeps the running scan from counting as a success, because it has left out an object.
@@ -65,15 +74,29 @@ impl Verifications {
         }
     }
 
-    pub(super) fn start_read(&mut self, stack: StackId) {
-        self.stacks.entry(stack).or_default().pending_reads += 1;
+    pub(super) fn start_read(&mut self, stack: StackId, instance: InstanceId) {
+        let scans = self.stacks.entry(stack).or_default();
+        *scans.pending_reads.entry(instance).or_default() += 1;
     }
 
-    pub(super) fn end_read(&mut self, stack: StackId, failure: Option<ReadFailure>) {
+    pub(super) fn end_read(
+        &mut self,
+        stack: StackId,
+        instance: InstanceId,
+        failure: Option<ReadFailure>,
+    ) {
         let Some(scans) = self.stacks.get_mut(&stack) else {
             return;
         };
-        scans.pending_reads = scans.pending_reads.saturating_sub(1);
+        if let Entry::Occupied(mut reads) = scans.pending_reads.entry(instance) {
+            *reads.get_mut() -= 1;
+            if *reads.get() == 0 {
+                reads.remove();
+                if let Some(awaited) = scans.running.as_mut().and_then(|it| it.awaited.as_mut()) {
+                    awaited.remove(&instance);
+                }
+            }
+        }
         if let Some((scan, failure)) = scans.running.as_mut().zip(failure) {
             if scan.unreadable == 0 {
                 scan.reason = describe(&failure);
@@ -84,12 +107,13 @@ impl Verifications {
     }
 
     pub(super) fn end_listing(&mut self, stack: StackId) {
-        if let Some(scan) = self
-            .stacks
-            .get_mut(&stack)
-            .and_then(|scans| scans.running.as_mut())
-        {
-            scan.is_listed = true;
+        let Some(scans) = self.stacks.get_mut(&stack) else {
+            return;
+        };
+        scans.is_listing = false;
+        if let Some(scan) = &mut scans.running {
+            let unanswered = || scans.pending_reads.keys().copied().collect();
+            scan.awaited.get_or_insert_with(unanswered);
         }
         self.finish_if_complete(stack);
     }
@@ -98,7 +122,7 @@ impl Verifications {
     pub(super) fn is_scanning(&self, stack: StackId) -> bool {
         self.stacks
             .get(&stack)
-            .is_some_and(|scans| scans.running.is_some())
+            .is_some_and(|scans| scans.is_listing || !scans.pending_reads.is_empty())
     }
 
     /// Records the result of a check that a user asked for.
@@ -118,10 +142,9 @@ impl Verifications {
     }
 
     fn finish_if_complete(&mut self, stack: StackId) {
-        let is_complete = |scans: &StackScans| {
-            scans.pending_reads == 0 && scans.running.as_ref().is_some_and(|scan| scan.is_listed)
-        };
-        if self.stacks.get(&stack).is_some_and(is_complete) {
+        let scan = self.stacks.get(&stack).and_then(|it| it.running.as_ref());
+        let awaited = scan.and_then(|scan| scan.awaited.as_ref());
+        if awaited.is_some_and(BTreeSet::is_empty) {
             self.finish(stack);
         }
     }
@@ -197,17 +220,19 @@ mod tests {
     use super::*;
 
     const STACK: StackId = StackId(1);
+    const BUCKET: InstanceId = InstanceId(2);
+    const QUEUE: InstanceId = InstanceId(3);
 
     fn scan(verifications: &mut Verifications, wall_ms: u64, error: Option<&str>) {
         verifications.start_scan(STACK, wall_ms);
-        verifications.start_read(STACK);
+        verifications.start_read(STACK, BUCKET);
         verifications.end_listing(STACK);
         let failure = error.map(|message| ReadFailure {
             resource: "bucket".into(),
             message: message.into(),
             is_unhealthy: false,
         });
-        verifications.end_read(STACK, failure);
+        verifications.end_read(STACK, BUCKET, failure);
     }
 
     #[test]
@@ -250,20 +275,38 @@ mod tests {
     fn scan_with_an_unanswered_read_verifies_nothing() {
         let mut verifications = Verifications::default();
         verifications.start_scan(STACK, 1);
-        verifications.start_read(STACK);
+        verifications.start_read(STACK, QUEUE);
         verifications.end_listing(STACK);
         scan(&mut verifications, 2, None);
         assert_eq!(verifications.take_due(0, |_| 1), []);
     }
 
     #[test]
+    fn scan_succeeds_although_the_reads_of_the_next_scan_overlap_its_own() {
+        let mut verifications = Verifications::default();
+        verifications.start_scan(STACK, 1);
+        verifications.start_read(STACK, BUCKET);
+        verifications.start_read(STACK, QUEUE);
+        verifications.end_listing(STACK);
+        verifications.end_read(STACK, BUCKET, None);
+
+        verifications.start_scan(STACK, 2);
+        verifications.start_read(STACK, BUCKET);
+        verifications.end_listing(STACK);
+        verifications.end_read(STACK, QUEUE, None);
+        let due = verifications.take_due(0, |_| 2);
+        assert_eq!((due[0].started_ms, due[0].unreadable), (1, 0));
+        assert!(verifications.is_scanning(STACK));
+    }
+
+    #[test]
     fn scan_lasts_until_its_last_read_is_answered() {
         let (mut scans, stack) = (Verifications::default(), StackId(1));
         scans.start_scan(stack, 10);
-        scans.start_read(stack);
+        scans.start_read(stack, BUCKET);
         scans.end_listing(stack);
         assert!(scans.is_scanning(stack));
-        scans.end_read(stack, None);
+        scans.end_read(stack, BUCKET, None);
         assert!(!scans.is_scanning(stack));
     }
 }

@@ -56,7 +56,7 @@ impl DriftCoordinator {
             if self.backoff(stack).admit(login, kind) || self.pending.contains_key(&instance) {
                 admitted.push(target);
             } else if self.backoff(stack).hold(id, instance, kind, target) {
-                self.verifications.start_read(stack);
+                self.verifications.start_read(stack, instance);
                 self.gated_stacks.insert(stack);
             }
         }
@@ -91,14 +91,14 @@ impl DriftCoordinator {
             return false;
         };
         let released = backoff.release(wall_ms(), limit);
-        let sent = released.to_read.len();
-        if sent == 0 && released.skipped.is_empty() {
+        let sent = Vec::from_iter(released.to_read.iter().map(|target| target.instance));
+        if sent.is_empty() && released.skipped.is_empty() {
             return false;
         }
         self.request_scan_reads(stack, released.to_read);
         // Each object was counted when it began to wait, and again when its read was sent.
-        for _ in 0..sent {
-            self.verifications.end_read(stack, None);
+        for instance in sent {
+            self.verifications.end_read(stack, instance, None);
         }
         for (target, message) in released.skipped {
             let failure = ReadFailure {
@@ -107,7 +107,8 @@ impl DriftCoordinator {
                 is_unhealthy: false,
             };
             self.freshness.fail(stack);
-            self.verifications.end_read(stack, Some(failure));
+            self.verifications
+                .end_read(stack, target.instance, Some(failure));
         }
         self.end_scan_if_answered(stack);
         true

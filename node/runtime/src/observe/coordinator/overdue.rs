@@ -47,7 +47,7 @@ impl DriftCoordinator {
             let message = "the engine did not respond";
             self.end_login_read(instance, &pending, ReadResult::Inconclusive);
             self.freshness.fail(pending.stack);
-            self.end_scan_read(&pending, Some(message));
+            self.end_scan_read(instance, &pending, Some(message));
             if let Some(check) = pending.check.and_then(|id| self.checks.get_mut(&id)) {
                 check.pending_reads -= 1;
                 check.report.failures.push(ReadFailure {

@@ -45,18 +45,23 @@ impl DriftCoordinator {
             Some(_) => None,
             None => Some("the engine sent an empty response"),
         };
-        self.end_scan_read(read, error);
+        self.end_scan_read(instance, read, error);
     }
 
     /// Counts the end of a read towards its background scan, if it belongs to one.
-    pub(super) fn end_scan_read(&mut self, read: &PendingRead, error: Option<&str>) {
+    pub(super) fn end_scan_read(
+        &mut self,
+        instance: InstanceId,
+        read: &PendingRead,
+        error: Option<&str>,
+    ) {
         if read.is_of_scan {
             let failure = error.map(|message| ReadFailure {
                 resource: read.resource.clone(),
                 message: message.to_owned(),
                 is_unhealthy: false,
             });
-            self.verifications.end_read(read.stack, failure);
+            self.verifications.end_read(read.stack, instance, failure);
             if error.is_some() {
                 self.freshness.miss_object(read.stack);
             }

@@ -2,6 +2,7 @@
 //! afterwards.
 
 use anneal_test_configurations::{Project, ROOT};
+use anneal_test_support::{TEST_TIMEOUT, eventually};
 use serde_json::Value;
 
 use crate::calls::wait_until;
@@ -17,10 +18,13 @@ fn show(project: &Project) -> Value {
     project.anneal().json(&["stack", "show", ROOT]).unwrap()
 }
 
+#[track_caller]
 fn await_status(project: &Project, status: &str, sync: &str) {
-    wait_until(&format!("the stack is {status} and {sync}"), || {
+    let condition = format!("the stack is {status} and {sync}");
+    eventually(&condition, TEST_TIMEOUT, || {
         let stack = show(project);
-        stack["status"] == status && stack["sync"] == sync
+        let matches = stack["status"] == status && stack["sync"] == sync;
+        matches.then_some(()).ok_or_else(|| stack.to_string())
     });
 }
 
@@ -33,11 +37,12 @@ fn fail_until_paused(project: &Project) -> u64 {
     project.write("../mode", "defer_read");
     wait_until("the checks pause", || {
         let stack = show(project);
-        stack["next_check_ms"].is_u64() && stack["unreadable"] == 12
+        stack["next_check_ms"].is_u64() && stack["unreadable"].as_u64() > Some(0)
     });
     show(project)["next_check_ms"].as_u64().unwrap()
 }
 
+#[track_caller]
 fn await_recovery(project: &Project) {
     await_status(project, "converged", "in_sync");
     assert!(show(project)["next_check_ms"].is_null());
@@ -58,6 +63,9 @@ fn failing_checks_pause_across_a_restart_until_a_request() {
     ]);
     let until_ms = fail_until_paused(&project);
     assert_eq!(take_reads(&project), 3);
+    wait_until("the skipped objects count as unreadable", || {
+        show(&project)["unreadable"] == 12
+    });
     assert!(project.ok(&["stack", "list"]).out.contains("next try at"));
 
     let member = project.member.as_mut().unwrap();
