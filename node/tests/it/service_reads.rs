@@ -228,6 +228,27 @@ async fn resumed_watch_sees_each_event_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn snapshot_follows_the_events_that_led_to_it() {
+    let world = TestServer::new().await;
+    world.client.submit(&up("web", &values(100))).await.unwrap();
+    let mut watch = world.client.watch(&web(), From::Oldest, true);
+    let mut snapshot_index = 0;
+    let mut last_event = String::new();
+    loop {
+        match watch.next().await.unwrap().unwrap() {
+            WatchItem::Event(event) => {
+                assert!(event.index > snapshot_index, "{event:?} is late");
+                last_event = event.kind;
+            }
+            WatchItem::Stack { stack, .. } if stack.status == "converged" => break,
+            WatchItem::Stack { index, .. } => snapshot_index = index,
+            WatchItem::Progress(_) => {}
+        }
+    }
+    assert_eq!(last_event, "converged");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn watch_from_now_sees_new_events_until_stack_is_deleted() {
     let world = TestServer::new().await;
     world.up_and_converge("web", &values(1)).await;

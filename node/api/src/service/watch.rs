@@ -2,6 +2,7 @@
 //!
 //! A watch first replays stored events and then follows newly applied entries. Events are delivered
 //! in order, without gaps or duplicates. A client that falls behind is served from storage again.
+//! A snapshot of the stack never precedes the events that led to it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -98,6 +99,12 @@ struct EventBatch {
     complete_through: Option<u64>,
 }
 
+/// The state of a stack at a log index.
+struct IndexedSnapshot {
+    stack: v1::Stack,
+    index: u64,
+}
+
 /// The reason why a watch ended.
 enum WatchEnd {
     /// The stack was deleted, and the client has been notified.
@@ -153,6 +160,7 @@ pub(crate) async fn start(
         replies,
         snapshots: request.with_stack,
         snapshot: None,
+        unsent_snapshot: None,
         snapshot_at: Instant::now() - MIN_SNAPSHOT_INTERVAL,
         is_stale: true,
         is_urgent: false,
@@ -202,6 +210,9 @@ struct WatchTask {
     replies: mpsc::Sender<Result<v1::WatchReply, Status>>,
     snapshots: bool,
     snapshot: Option<v1::Stack>,
+    /// A snapshot that waits for the events up to its index. A client stops reading at a snapshot
+    /// that shows the end of its change, and would miss those events.
+    unsent_snapshot: Option<IndexedSnapshot>,
     snapshot_at: Instant,
     /// Whether entries were applied since the last stack snapshot.
     is_stale: bool,
@@ -236,8 +247,18 @@ impl WatchTask {
         let mut heartbeats = tokio::time::interval(HEARTBEAT_INTERVAL);
         let mut count = 0;
         loop {
-            self.send_snapshot_if_changed().await?;
-            let next_snapshot = if self.snapshots && self.is_stale {
+            if self.unsent_snapshot.is_none() {
+                self.unsent_snapshot = self.read_snapshot_if_changed()?;
+            }
+            // Every applied entry is broadcast, so the cursor soon reaches the snapshot's index.
+            let cursor = self.cursor;
+            let is_reached = |it: &mut IndexedSnapshot| (it.index, END_OF_ENTRY) <= cursor;
+            if let Some(snapshot) = self.unsent_snapshot.take_if(is_reached) {
+                self.send(Reply::Stack(snapshot.stack), snapshot.index)
+                    .await?;
+            }
+            let wants_snapshot = self.snapshots && self.is_stale && self.unsent_snapshot.is_none();
+            let next_snapshot = if wants_snapshot {
                 self.snapshot_at + MIN_SNAPSHOT_INTERVAL
             } else {
                 Instant::now() + HEARTBEAT_INTERVAL
@@ -456,33 +477,29 @@ impl WatchTask {
         Ok(())
     }
 
-    /// Sends a snapshot of the watched stack if snapshots were requested and the stack has changed
+    /// Reads a snapshot of the watched stack if snapshots were requested and the stack has changed
     /// since the last snapshot.
-    async fn send_snapshot_if_changed(&mut self) -> Result<(), WatchEnd> {
+    fn read_snapshot_if_changed(&mut self) -> Result<Option<IndexedSnapshot>, Status> {
         let WatchScope::Stack(id) = self.scope else {
-            return Ok(());
+            return Ok(None);
         };
         let is_due = self.is_urgent || self.snapshot_at.elapsed() >= MIN_SNAPSHOT_INTERVAL;
         if !self.snapshots || !self.is_stale || !is_due {
-            return Ok(());
+            return Ok(None);
         }
         (self.is_stale, self.is_urgent) = (false, false);
         self.snapshot_at = Instant::now();
-        let index = *self.api.replica.applied().borrow();
         let now_ms = self.api.replica.state_ms_now();
-        let Some(snapshot) = self
-            .api
-            .replica
-            .read(|state| snapshot_stack(state, id, now_ms))
-        else {
-            return Ok(());
+        let read = |state: &StateMachine, index| Some((snapshot_stack(state, id, now_ms)?, index));
+        let Some((snapshot, index)) = self.api.replica.read_at(read) else {
+            return Ok(None);
         };
         let ended = matches!(snapshot.stack.status.as_str(), "converged" | "failed");
         let stack = if ended {
             match complete(snapshot, &self.api.output_renderer(id, self.disclosure)) {
                 // Skip this snapshot, because the stack changed while it was being read. That
                 // change triggers the next snapshot.
-                Err(error) if error.is_conflict() => return Ok(()),
+                Err(error) if error.is_conflict() => return Ok(None),
                 stack => v1::Stack {
                     out_of_date: self.api.changed_sources(id),
                     ..stack.map_err(to_status)?
@@ -494,10 +511,10 @@ impl WatchTask {
             snapshot.stack
         };
         if self.snapshot.as_ref() == Some(&stack) {
-            return Ok(());
+            return Ok(None);
         }
         self.snapshot = Some(stack.clone());
-        self.send(Reply::Stack(stack), index).await
+        Ok(Some(IndexedSnapshot { stack, index }))
     }
 
     async fn send_event(&mut self, event: &Event) -> Result<(), WatchEnd> {
