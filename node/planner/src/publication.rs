@@ -1,9 +1,13 @@
 //! The stored data about publishing a stack's state to a Terraform backend. A revision holds the
 //! [`Destination`], and the stack's [`PublicationRecord`] holds the leader's progress.
 
+mod snapshot;
+
 use anneal_definition::{ParameterValues, source_stack::hidden};
 use anneal_proto::stored::v1::Publication;
 use serde_json::{Value, json};
+
+use self::snapshot::Snapshot;
 
 /// Name of the hidden parameter that holds the [`Destination`].
 const PARAMETER: &str = "$publish";
@@ -61,7 +65,27 @@ impl Destination {
         digest == progress.digest
             || progress.unconfirmed.contains(&digest)
             || (is_first && self.replaces == Some(digest))
+            || is_rewrite(content, progress)
     }
+}
+
+/// Returns whether Terraform has written the last published state again without changing an object
+/// or an output, as an apply without changes does. Overwriting such a state loses nothing.
+fn is_rewrite(content: &[u8], progress: &Publication) -> bool {
+    Snapshot::parse(content).is_some_and(|state| {
+        // Terraform drops the publisher's name. A state that has one comes from a stack, such as a
+        // copy of this one, and two stacks must not take turns in one backend.
+        state.anneal_publisher.is_none()
+            // The next publication adds one to this serial, and must exceed the last publication.
+            && state.serial >= progress.serial
+            && state.into_digest() == progress.objects_digest
+    })
+}
+
+/// Identifies the lineage, the managed objects and the outputs of a state. Returns `None` unless
+/// `state` is an unencrypted state in the current format.
+pub fn objects_digest(state: &[u8]) -> Option<String> {
+    Snapshot::parse(state).map(Snapshot::into_digest)
 }
 
 /// Identifies a state regardless of its formatting, which some `http` servers do not keep.
@@ -105,4 +129,82 @@ pub trait PublicationRecord: Send + Sync {
     /// there, which ends a conflict. An apply also ends the delay after a failed attempt. Has no
     /// effect unless this member is the leader.
     fn request_retry(&self, is_apply: bool);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn published() -> Value {
+        let object = |name: &str| {
+            json!({
+                "mode": "managed", "type": "a_b", "name": name, "provider": "terraform.io",
+                "instances": [{ "attributes": { "id": name, "size": 1 } }],
+            })
+        };
+        json!({
+            "version": 4, "lineage": "l", "serial": 7, "anneal_publisher": { "stack": "app" },
+            "outputs": { "o": { "value": 1 } }, "resources": [object("a"), object("b")],
+        })
+    }
+
+    /// Returns whether a stack may overwrite its state after Terraform has made `edit` to it.
+    fn may_overwrite(edit: impl FnOnce(&mut Value)) -> bool {
+        let mut state = published();
+        let bytes = state.to_string().into_bytes();
+        let progress = Publication {
+            serial: 7,
+            digest: digest(&bytes),
+            objects_digest: objects_digest(&bytes).unwrap(),
+            ..Publication::default()
+        };
+        let destination = Destination {
+            name: String::new(),
+            backend: String::new(),
+            generation: 0,
+            replaces: None,
+        };
+        state.as_object_mut().unwrap().remove("anneal_publisher");
+        state["serial"] = 8.into();
+        edit(&mut state);
+        destination.may_overwrite(state.to_string().as_bytes(), &progress)
+    }
+
+    fn first_object(state: &mut Value) -> &mut Value {
+        &mut state["resources"][0]["instances"][0]
+    }
+
+    #[test]
+    fn rewrite_without_changes_may_be_overwritten() {
+        assert!(may_overwrite(|state| state["serial"] = 7.into()));
+        assert!(may_overwrite(|state| {
+            state["terraform_version"] = "1.11.5".into();
+            state["resources"][0]["provider"] = "opentofu.org".into();
+            first_object(state)["attributes"] = json!({ "added": null, "size": 1, "id": "a" });
+            let resources = state["resources"].as_array_mut().unwrap();
+            resources.reverse();
+            resources.push(json!({
+                "mode": "data", "type": "a_b", "name": "c", "instances": [{ "attributes": {} }],
+            }));
+        }));
+    }
+
+    #[test]
+    fn any_other_write_is_a_conflict() {
+        let edits: [fn(&mut Value); 10] = [
+            |state| state["serial"] = 6.into(),
+            |state| state["lineage"] = "other".into(),
+            |state| state["anneal_publisher"] = json!({ "stack": "other" }),
+            |state| state["outputs"]["o"]["value"] = 2.into(),
+            |state| state["resources"][0]["module"] = "module.m".into(),
+            |state| state["resources"][0]["instances"] = json!([]),
+            |state| first_object(state)["attributes"]["size"] = 2.into(),
+            |state| first_object(state)["index_key"] = 0.into(),
+            |state| first_object(state)["status"] = "tainted".into(),
+            |state| *state = json!({ "lineage": "l", "serial": 8, "encrypted_data": "x" }),
+        ];
+        for (index, edit) in edits.into_iter().enumerate() {
+            assert!(!may_overwrite(edit), "edit {index}");
+        }
+    }
 }

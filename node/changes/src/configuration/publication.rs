@@ -3,7 +3,7 @@
 
 use crate::submission::SubmitError;
 pub use anneal_planner::publication::{
-    Destination, PublicationRecord, PublishedRevision, digest, is_own_lock,
+    Destination, PublicationRecord, PublishedRevision, digest, is_own_lock, objects_digest,
 };
 use anneal_proto::stored::v1::{Publication, publication::Outcome};
 use anneal_proto::v1;

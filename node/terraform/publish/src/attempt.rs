@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anneal_changes::configuration::publication::{
-    Destination, digest, is_destroyed, is_own_lock, lock_attempt_key, progress,
+    Destination, digest, is_destroyed, is_own_lock, lock_attempt_key, objects_digest, progress,
 };
 use anneal_changes::submission::{StackReader as _, read_parameters};
 use anneal_proto::stored::v1::{Publication, publication::Outcome};
@@ -239,6 +239,7 @@ impl<'a> Attempt<'a> {
             .unconfirmed
             .retain(|digest| *digest != written);
         self.progress.digest = written;
+        self.progress.objects_digest = objects_digest(&next.bytes).unwrap_or_default();
         (self.progress.revision, self.progress.serial) = (self.row.revision.0, next.serial);
         self.save().await?;
         // Keep the lock for an action that started during this attempt.

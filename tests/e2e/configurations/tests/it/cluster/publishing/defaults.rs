@@ -75,6 +75,12 @@ fn new_stack_publishes_only_over_nothing_or_over_the_state_that_it_imports() {
     );
     ok(&project, "apply --yes --var value=5");
     assert_eq!(published_value(&backend), 5);
+
+    // OpenTofu's apply without changes raises the serial, and drops the publisher's name.
+    backend.set_serial(40);
+    backend.stored().state["anneal_publisher"].take();
+    ok(&project, "apply --yes --var value=6");
+    assert_eq!(backend.summary(), json!([41, ["a"], 6]));
 }
 
 #[test]
