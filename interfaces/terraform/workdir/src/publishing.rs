@@ -57,7 +57,7 @@ pub fn request(
 
 /// Returns the request of a new stack for which the user has not chosen a mode. A stack that
 /// `is_required` to publish fails if it cannot. Any other stack only offers to publish, and the
-/// member declines unless it can read the backend and finds nothing to lose there.
+/// member declines if it cannot use the backend's settings, or finds another state there.
 ///
 /// # Errors
 ///

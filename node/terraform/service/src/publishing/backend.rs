@@ -65,13 +65,22 @@ impl<'a> Check<'a> {
     }
 
     /// Returns a warning unless the backend is empty, or holds the state that the new stack imports.
-    /// Fails during an outage of the backend, because the stack would keep the answer after it.
+    /// Fails if the backend cannot be read, because the stack would keep the answer after an outage
+    /// or a login problem has ended. Only settings that Anneal cannot use are a lasting answer.
     pub(super) fn obstacle(&self) -> Result<Option<Diagnostic>, Diagnostic> {
         let name = &self.destination.name;
         let _operation = activity::begin(READING);
+        let settings = self.request.header.configuration.as_ref();
+        // An edit of the state has no flag with which to opt out.
+        let can_opt_out = settings.is_none_or(|it| it.state_edits.is_empty());
         let found = match self.connect_and_read() {
             Ok(found) => found,
             Err(error @ Error::Unavailable(_)) => return Err(self.unreadable(&error)),
+            Err(error @ (Error::Credentials(_) | Error::Denied(_) | Error::Request(_)))
+                if can_opt_out =>
+            {
+                return Err(self.unreadable(&error));
+            }
             Err(error) => {
                 let reason = format!("cannot read {name}: {error}");
                 return Ok(Some(declined_warning(&reason, &self.advice(&error))));

@@ -41,10 +41,10 @@ fn new_stack_publishes_only_over_nothing_or_over_the_state_that_it_imports() {
     let backend = Backend::start();
     let project = backend.project(SOURCE).served();
 
-    // An unreadable backend is not an empty one, and the stack keeps the setting of its plan.
-    backend.stored().forbids_reads = true;
+    // The stack keeps the setting of its plan.
+    backend.stored().state = json!({ "encrypted_data": "x" });
     assert!(ok(&project, "plan --start-empty --out=../saved").contains(DECLINED));
-    backend.stored().forbids_reads = false;
+    backend.stored().state = Value::Null;
     ok(&project, "apply --yes ../saved");
     ok(&project, "apply --yes --var value=2");
     abandon(&project);
@@ -84,15 +84,23 @@ fn new_stack_publishes_only_over_nothing_or_over_the_state_that_it_imports() {
 }
 
 #[test]
-fn outage_delays_a_new_stack_and_refused_credentials_name_the_flag() {
+fn unreadable_backend_stops_a_new_stack_unless_it_opts_out() {
     let backend = Backend::start();
     let project = backend.project(SOURCE).served();
     let start = "apply --yes --start-empty";
 
     backend.stored().forbids_reads = true;
-    let plan = ok(&project, "plan --start-empty");
-    assert!(plan.contains("--pass-env 'TF_HTTP_*'"), "{plan}");
+    let error = project.fails(&words(start));
+    assert!(error.contains("--pass-env 'TF_HTTP_*'"), "{error}");
     backend.stored().forbids_reads = false;
+
+    // No server can listen on port 0, so the connection is refused.
+    let settings = project.read("backend.tf");
+    let closed = settings.replace(&backend.url, "http://127.0.0.1:0/state");
+    project.write("backend.tf", &closed);
+    let error = project.fails(&words(start));
+    assert!(error.contains("--publish-state=false"), "{error}");
+    project.write("backend.tf", &settings);
 
     backend.stored().is_down = true;
     let error = project.fails(&words(start));
