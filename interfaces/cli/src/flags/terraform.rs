@@ -14,8 +14,8 @@ use crate::process;
 
 pub(crate) const HEADING: &str = "Terraform configurations";
 
-/// Terraform flags that CI pipelines commonly pass, accepted for compatibility. Except for
-/// `--no-color` and `--input`, the flags have no effect, because Anneal takes no state lock.
+/// Terraform flags that CI pipelines commonly pass, accepted for compatibility. `--lock=false`
+/// matters only while someone else holds a backend's lock, and the refusal then names the flag.
 #[derive(Debug, Args)]
 pub(crate) struct PipelineFlags {
     #[arg(long, hide = true)]

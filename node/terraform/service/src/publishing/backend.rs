@@ -162,7 +162,8 @@ impl<'a> Check<'a> {
             .refusal(&format!("the state is locked by {holder}"))
             .with_detail(format!(
                 "Wait for that run to end, for example with -lock-timeout. If the run has crashed, \
-             release its lock with `force-unlock`.\n{OPT_OUT}"
+             release its lock with `force-unlock`. Anneal publishes only under the lock, so \
+             -lock=false cannot bypass it.\n{OPT_OUT}"
             )))
     }
 

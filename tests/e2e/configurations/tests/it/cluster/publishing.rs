@@ -246,6 +246,10 @@ fn local_state_is_published_until_someone_else_writes() {
     project.ok(&["plan", "-out=saved"]);
     backend.stored().lock = Some(json!({ "ID": "foreign", "Who": "alice" }));
     refused(&["apply", "--yes", "saved"], "locked by alice");
+    refused(
+        &["apply", "--yes", "-lock=false"],
+        "-lock=false cannot bypass",
+    );
     project.ok(&["apply", "--yes", "--publish-state=false"]);
     backend.stored().lock = None;
     assert_eq!(backend.summary(), json!([42, ["a"], 2]));
