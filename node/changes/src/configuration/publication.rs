@@ -109,6 +109,11 @@ pub fn lock_attempt_key(row: &StackRow) -> String {
     format!("{}.lock", row.revision.0)
 }
 
+/// Returns whether the outcome in `progress` belongs to the current revision.
+fn is_of_revision(progress: &Publication, row: &StackRow) -> bool {
+    (progress.version).starts_with(&format!("{}.", row.revision.0))
+}
+
 /// Returns the outcome that keeps the stack's actions from starting, if there is one.
 pub fn blocking_outcome(state: &StateMachine, stack: StackId) -> Option<Outcome> {
     let progress = progress(state, stack)?;
@@ -168,8 +173,8 @@ pub fn check_deletion(replica: &Replica, namespace: &str, name: &str) -> Result<
     let conflict = replica.read(|state| {
         let stack = state.stack_named(namespace, name)?;
         let (row, progress) = (state.stack(stack)?.row, progress(state, stack)?);
-        let is_current = (progress.version).starts_with(&format!("{}.", row.revision.0));
-        (is_current && progress.outcome() == Outcome::Conflict).then_some(progress.backend)
+        (is_of_revision(&progress, row) && progress.outcome() == Outcome::Conflict)
+            .then_some(progress.backend)
     });
     conflict.map_or(Ok(()), |backend| {
         Err(SubmitError::Unsupported(format!(
@@ -189,6 +194,10 @@ pub fn describe(state: &StateMachine, stack: StackId) -> Option<v1::Publication>
     let version = blocked.or_else(|| settled_version(state, stack));
     let (status, problem) = match (version, progress.outcome()) {
         _ if row.abandoning || !row.options.publishes_state => ("pending", ""),
+        // The stack has unfinished actions, but none of them can start.
+        (None, Outcome::Conflict) if is_of_revision(&progress, row) => {
+            ("conflict", progress.problem.as_str())
+        }
         (None, _) => ("waiting", progress.problem.as_str()),
         (Some(version), _) if version != progress.version && state.is_paused() => {
             ("pending", "the cluster is paused")

@@ -156,8 +156,8 @@ fn may_hold_only_record(stack: &v1::Stack, publication: &v1::Publication) -> boo
         "published" | "conflict" => false,
         // The stack keeps the lock from before its first action until it has written the state.
         "locked" => false,
-        // A change that a conflict has stopped before its first action has this status too.
-        "waiting" if !publication.problem.is_empty() => false,
+        // An earlier write may have failed, even if the stack is only deleting objects now.
+        "waiting" if !publication.problem.is_empty() => has_resources,
         // A deletion adds no object, and an earlier `abandon` has already been accepted.
         "waiting" | "pending" => has_resources && stack.status != "deleting",
         _ => has_resources,
@@ -587,5 +587,21 @@ mod tests {
         }
         assert!(!stops("deleting", "pending", 1));
         assert!(stops("deleting", "failed", 1));
+    }
+
+    #[test]
+    fn unfinished_change_after_a_failed_write_stops_an_abandon() {
+        let publication = v1::Publication {
+            status: "waiting".to_owned(),
+            problem: "the backend answered 503".to_owned(),
+            ..Default::default()
+        };
+        for status in ["converging", "deleting"] {
+            let stack = v1::Stack {
+                status: status.to_owned(),
+                ..Default::default()
+            };
+            assert!(may_hold_only_record(&stack, &publication), "{status}");
+        }
     }
 }
