@@ -1,7 +1,8 @@
 //! Reads and updates a stack's publication record, which holds the leader's progress in writing the
 //! stack's state to its [`Destination`].
 
-use crate::submission::SubmitError;
+use crate::submission::{StackReader as _, SubmitError, read_parameters};
+use anneal_planner::RunRecord;
 pub use anneal_planner::publication::{
     Destination, PublicationRecord, PublishedRevision, digest, is_own_lock, objects_digest,
 };
@@ -33,6 +34,15 @@ impl ReplicaPublication {
             stack,
             runtime: Handle::try_current().ok(),
         }
+    }
+
+    /// Returns whether the run of the stack's current revision has passed its own credentials.
+    fn has_passed_credentials(&self) -> bool {
+        let parameters = (self.replica).read(|state| state.stack(self.stack)?.row.parameters);
+        let blob = parameters.and_then(|digest| self.replica.blob(digest).ok());
+        let values = blob.and_then(|blob| read_parameters(&blob).ok());
+        let run = values.as_ref().and_then(RunRecord::load);
+        run.is_some_and(|run| !run.passed.is_empty())
     }
 
     fn make_due(&self, applies: impl FnOnce(&StackRow, Outcome) -> bool) {
@@ -69,10 +79,11 @@ impl PublicationRecord for ReplicaPublication {
     }
 
     fn request_attempt(&self) {
-        // Without credentials, the attempt could only report a current state as unpublished.
-        self.make_due(|row, outcome| {
-            outcome == Outcome::Published && !row.options.lacks_check_credentials
-        });
+        // Passed credentials end with their run, and the publisher never takes the cluster's, even
+        // if drift checks do. The attempt could only report a current state as unpublished.
+        if !self.has_passed_credentials() {
+            self.make_due(|_, outcome| outcome == Outcome::Published);
+        }
     }
 
     fn request_retry(&self, is_apply: bool) {

@@ -141,8 +141,17 @@ fn job_that_changes_nothing_succeeds_after_the_passed_credentials_have_ended() {
     }
     assert_eq!(backend.summary(), json!([1, ["a"], 1]));
 
-    job.ok(&words(&format!("{apply} --var value=2")));
+    let apply = format!("{apply} --var value=2 --cluster-credentials=checks");
+    job.ok(&words(&apply));
     assert_eq!(published_value(&backend), 2);
+
+    // The job finds another writer, and the publisher has no credentials with which to look.
+    wait_until_runs_have_ended(&project);
+    backend.set_serial(40);
+    let refused = job.run(&words(&apply));
+    assert!(refused.err.contains("someone else"), "{refused:?}");
+    let abandoned = project.ok(&["stack", "abandon", ROOT, "--wait"]).err;
+    assert!(!abandoned.contains("not in its backend"), "{abandoned}");
 }
 
 #[test]
