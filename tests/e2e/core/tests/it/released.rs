@@ -91,6 +91,7 @@ recordings! {
         files_are_used_after_an_upgrade: "files" => [upgrade, files::finish],
         repository_continues_at_the_recorded_level: "repository" => [repository::finish],
         repository_continues_after_an_upgrade: "repository" => [upgrade, repository::finish],
+        team_plans_again_under_a_new_policy: "repository" => [repository::set_team_policy],
         backup_is_restored: "repository" => [repository::restore_backup],
         local_state_still_works: "repository" => [repository::use_local_state],
     }

@@ -8,8 +8,8 @@ use anneal_test_harness::Anneal;
 use serde_json::Value;
 
 use super::{
-    ObjectDirectory, Recording, collect_differences, json, ok, read_json, releases, source,
-    wait_for,
+    ObjectDirectory, Recording, collect_differences, json, ok, read_json, refused, releases,
+    source, wait_for,
 };
 
 pub(super) fn finish(recording: &mut Recording, objects: &ObjectDirectory) {
@@ -116,7 +116,11 @@ fn assert_roots_are_planned_with_their_recorded_inputs(anneal: &Anneal) {
 
 fn assert_approved_review_is_applied(anneal: &Anneal, objects: &ObjectDirectory) {
     assert_eq!(objects.values("approved"), ["data=1"]);
-    ok(anneal, "review apply --key pr-1");
+    // A review from before the upgrade is not restricted, although its team now is.
+    ok(
+        anneal,
+        "review apply --key pr-1 --token-file ../author.token",
+    );
     assert_eq!(objects.values("approved"), ["data=2"]);
 }
 
@@ -131,11 +135,21 @@ fn assert_pending_review_keeps_its_key(anneal: &Anneal, objects: &ObjectDirector
     };
     assert_eq!(count_replaced(), 1);
     let request = "plan pending --request-review --review-key pr-2";
-    // The recorded token is limited to a namespace without a policy. A token of the same name has
-    // the same identity, whereas a new policy would make the recorded review stale.
+    let request = format!("{request} --token-file ../author.token");
+    // The recorded token is limited to a namespace without a policy.
+    refused(
+        anneal,
+        &request,
+        "`anneal namespace set default --user UID`",
+    );
+    assert_eq!(count_replaced(), 1);
+    assert_eq!(objects.values("pending"), ["data=1"]);
+
+    // A cluster-wide token of the same name has the same identity, whereas a new policy would make
+    // the recorded review stale.
     let token = ok(anneal, "token create author --role operator").out;
     fs::write(source("author.token"), token).expect("a token file");
-    ok(anneal, &format!("{request} --token-file ../author.token"));
+    ok(anneal, &request);
     assert_eq!(count_replaced(), 2);
 
     let approve = "review approve --key pr-2 --yes";
@@ -152,6 +166,26 @@ fn assert_roots_are_skipped_after_an_apply(anneal: &Anneal, objects: &ObjectDire
         plan_roots(anneal),
         roots.map(|root| format!("{root}: source_unchanged"))
     );
+}
+
+/// Follows the changelog: the team's namespace gets a policy, and the team requests its review again.
+pub(super) fn set_team_policy(recording: &mut Recording, objects: &ObjectDirectory) {
+    let anneal = recording.start_in_sources();
+    assert_killed_apply_finishes(&anneal, objects);
+    let allow_all = "--allow-type * --allow-provider * --allow-provisioner *";
+    ok(&anneal, &format!("namespace set default {allow_all}"));
+
+    let in_checkout = Anneal::against(&recording.listen, &source("repo"))
+        .with_variables(recording.variables.clone());
+    let team = "--token-file ../author.token";
+    let apply = format!("review apply --key pr-1 {team}");
+    let report = in_checkout.run(&Vec::from_iter(apply.split(' ')));
+    let is_stale = report.out.contains("is stale, because the Unix user");
+    assert!(report.code == 1 && is_stale, "{report:?}");
+    assert_eq!(objects.values("approved"), ["data=1"]);
+    let request = format!("plan approved --request-review {team}");
+    ok(&in_checkout, &request);
+    recording.stop();
 }
 
 /// Replaces the data directory with its backup, which is older than the stack `tf-killed`.
