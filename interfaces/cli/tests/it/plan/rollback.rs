@@ -81,6 +81,23 @@ fn script_needs_yes_only_to_destroy_a_stateful_object() {
 }
 
 #[test]
+fn script_needs_yes_to_undo_a_failed_change_that_created_a_stateful_object() {
+    let project = Project::deployed(SHOP);
+    let added = "  new: { type: Anneal::Directory, properties: { path: HOME/new } }
+  broken: { type: Anneal::Command, depends_on: new, properties: { create: 'false' } }
+";
+    project.write_template("shop.yaml", &format!("{SHOP}{added}"));
+    project.run("up shop.yaml", 3);
+    for command in ["stack rollback shop", "stack cancel shop --rollback"] {
+        let refusal = project.run(&format!("{command} --wait"), 1).stderr;
+        assert_contains(&refusal, &["may destroy 1 stateful object (new)", "--yes"]);
+        assert!(project.has("new"));
+    }
+    project.run("stack rollback shop --wait --yes", 0);
+    assert!(project.has("data") && !project.has("new"));
+}
+
+#[test]
 fn rollback_without_a_revision_asks_nothing() {
     let project = Project::deployed(SHOP);
     // With local state and without `--wait`, the change stays unfinished.
