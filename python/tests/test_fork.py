@@ -61,25 +61,26 @@ def run(sandbox: Sandbox, body: str, **environment: str) -> str:
 
 def test_children_and_grandchildren_work_while_the_parent_is_busy(anywhere: Sandbox) -> None:
     body = """
-        first, stop, finished = run("first"), threading.Event(), []
-        def load():
-            while not stop.is_set():
-                finished.append(run(f"parent-{len(finished)}").name)
+        first = run("first")
+        def load(number, is_busy):
+            for index in range(3):
+                run(f"parent-{number}-{index}")
+                is_busy.set()
         def child(name):
             assert list(first.results().values()) == ["first"]
             run(name)
             join(fork(run, "grand" + name))
-        thread = threading.Thread(target=load, daemon=True)
-        thread.start()
-        for number in range(6):
-            join(fork(child, f"child-{number}"), fork(int), fork(int))
-        stop.set()
-        thread.join()
-        print(*finished)
+        for number in range(2):
+            is_busy = threading.Event()
+            thread = threading.Thread(target=load, args=(number, is_busy), daemon=True)
+            thread.start()
+            is_busy.wait()
+            join(fork(child, f"child-{number}"), fork(int))
+            thread.join()
         """
-    parents = run(anywhere, body).split()
-    children = [f"{kind}-{number}" for kind in ("child", "grandchild") for number in range(6)]
-    assert parents
+    run(anywhere, body)
+    parents = [f"parent-{number}-{index}" for number in range(2) for index in range(3)]
+    children = [f"{kind}-{number}" for kind in ("child", "grandchild") for number in range(2)]
     assert sorted(anywhere.lines("journal")) == sorted(["first", *parents, *children])
 
 
