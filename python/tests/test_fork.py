@@ -12,8 +12,7 @@ PRELUDE = """
 import faulthandler, grpc, multiprocessing, os, sys, threading, time
 import anneal
 
-# A step can be assigned to a parent that has just exited.
-@anneal.step(lost="again")
+@anneal.step
 def record(name):
     with open("journal", "a") as journal:
         journal.write(name + "\\n")
@@ -113,12 +112,16 @@ def test_fork_support_of_grpcio_does_not_block_a_fork(anywhere: Sandbox) -> None
     assert anywhere.lines("journal") == ["parent", "child"]
 
 
-def test_child_runs_no_thread_of_grpcio(sandbox: Sandbox) -> None:
+def test_child_has_no_thread_and_no_socket_of_grpcio(sandbox: Sandbox) -> None:
     body = """
+        import pathlib
+        def describe():
+            sockets = [path for path in pathlib.Path("/proc/self/fd").iterdir() if int(path.name) > 2 and path.is_socket()]
+            print(len(os.listdir("/proc/self/task")), len(sockets), os.environ.get("GRPC_ENABLE_FORK_SUPPORT"))
         run("parent")
-        join(fork(lambda: print(len(os.listdir("/proc/self/task")), os.environ.get("GRPC_ENABLE_FORK_SUPPORT"))))
+        join(fork(describe))
         """
-    assert run(sandbox, body) == "1 None\n"
+    assert run(sandbox, body) == "1 0 None\n"
 
 
 def test_child_does_not_wait_for_the_open_flow_of_its_parent(sandbox: Sandbox) -> None:

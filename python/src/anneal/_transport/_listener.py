@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     import socket
 
-    _Address = tuple[ipaddress.IPv4Address | ipaddress.IPv6Address, int]
+Address = tuple[ipaddress.IPv4Address | ipaddress.IPv6Address, int]
 
 # Belongs to the user of the packaged service. Only root can create it.
 _SERVICE_DIRECTORY = Path("/var/lib/anneal")
@@ -30,7 +30,7 @@ class UntrustedListenerError(ConnectionError):
 
 def check_listener(connection: socket.socket, address: str) -> None:
     """Raise `UntrustedListenerError` if `connection` leads to a loopback address of an untrusted user."""
-    server, client = _canonical(*connection.getpeername()[:2]), _canonical(*connection.getsockname()[:2])
+    server, client = canonical_address(*connection.getpeername()[:2]), canonical_address(*connection.getsockname()[:2])
     if not server[0].is_loopback:
         return
     tables = ""
@@ -55,7 +55,7 @@ def _trusted_users() -> set[int]:
     return users
 
 
-def _owners(tables: str, server: _Address, client: _Address) -> set[int]:
+def _owners(tables: str, server: Address, client: Address) -> set[int]:
     """Return the users who can read what `client` sends to `server`, or nobody if the firewall forwards the port."""
     listeners = set()
     for line in tables.splitlines():
@@ -73,14 +73,14 @@ def _owners(tables: str, server: _Address, client: _Address) -> set[int]:
     return listeners
 
 
-def _parse(text: str) -> _Address:
+def _parse(text: str) -> Address:
     """Parse `IP:PORT` in hexadecimal, where each four bytes of `IP` are a native-endian integer."""
     ip, _, port = text.partition(":")
     octets = b"".join(int(ip[start : start + 8], 16).to_bytes(4, sys.byteorder) for start in range(0, len(ip), 8))
-    return _canonical(octets, int(port, 16))
+    return canonical_address(octets, int(port, 16))
 
 
-def _canonical(host: str | bytes, port: int) -> _Address:
+def canonical_address(host: str | bytes, port: int) -> Address:
     """Undo the IPv6 form in which a dual-stack socket shows an IPv4 address."""
     ip = ipaddress.ip_address(host)
     return getattr(ip, "ipv4_mapped", None) or ip, port

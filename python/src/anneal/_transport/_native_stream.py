@@ -6,9 +6,11 @@ another worker. A forked child never uses or finalizes the grpcio objects that i
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import functools
 import os
+import socket
 import sys
 import weakref
 from typing import TYPE_CHECKING, Any
@@ -19,6 +21,7 @@ from anneal._fork import after_fork, is_forked
 from anneal._wire import response_class
 
 from ._dial import dial, proxy_for
+from ._listener import Address, canonical_address
 from ._rpc import MAX_MESSAGE_BYTES
 
 if TYPE_CHECKING:
@@ -33,7 +36,10 @@ _OPTIONS = [
     ("grpc.use_local_subchannel_pool", 1),
 ]
 _FORK_SUPPORT = "GRPC_ENABLE_FORK_SUPPORT"
-_CALLS: weakref.WeakSet[Any] = weakref.WeakSet()
+_SOCKADDR_IN_BYTES, _SOCKADDR_IN6_BYTES = 16, 28
+_getpeername = ctypes.CDLL(None).getpeername
+# Each call, with the addresses of its member.
+_CALLS: weakref.WeakKeyDictionary[Any, set[Address]] = weakref.WeakKeyDictionary()
 
 
 @after_fork
@@ -41,6 +47,39 @@ def _leak_inherited_calls() -> None:
     """Prevent the calls' finalizers from running, because they would cancel the parent's streams over the shared sockets."""
     for call in list(_CALLS):
         ctypes.pythonapi.Py_IncRef(ctypes.py_object(call))
+
+
+@after_fork
+def _release_inherited_sockets() -> None:
+    """Give up the child's descriptors of the calls' sockets, which would hide the death of the parent from the member."""
+    members = {address for addresses in _CALLS.values() for address in addresses}
+    _CALLS.clear()
+    if not members:
+        return
+    with contextlib.suppress(OSError), open(os.devnull, "rb") as null:  # noqa: PTH123 - a device
+        # grpcio does not reveal its sockets.
+        for descriptor in map(int, os.listdir("/dev/fd")):  # noqa: PTH208 - the names are numbers
+            if _peer_of(descriptor) in members:
+                # The number stays in use, because grpcio's objects still refer to it.
+                os.dup2(null.fileno(), descriptor, inheritable=False)
+
+
+def _peer_of(descriptor: int) -> Address | None:
+    """Return the peer of an IP socket. A `socket.socket` could change the blocking mode, which the parent shares."""
+    peer, size = ctypes.create_string_buffer(128), ctypes.c_uint32(128)
+    if _getpeername(descriptor, peer, ctypes.byref(size)) != 0:
+        return None
+    ip = {_SOCKADDR_IN_BYTES: peer.raw[4:8], _SOCKADDR_IN6_BYTES: peer.raw[8:24]}.get(size.value)
+    return canonical_address(ip, int.from_bytes(peer.raw[2:4], "big")) if ip else None
+
+
+def _resolve(address: str) -> set[Address]:
+    host, _, port = address.rpartition(":")
+    try:
+        found = socket.getaddrinfo(host.strip("[]").encode(), port, type=socket.SOCK_STREAM)
+    except OSError:
+        return set()
+    return {canonical_address(str(target[0]), int(target[1])) for *_, target in found}
 
 
 def is_safe() -> bool:
@@ -94,6 +133,8 @@ def open_stream(address: str, tls: Tls | None, metadata: Sequence[tuple[str, str
     else:
         channel = grpc.insecure_channel(address, options)
     start: Any = channel.stream_stream(method, lambda message: message.SerializeToString(), response_class(method).FromString)
+    # A connection to a proxy may belong to the application.
+    members = set() if uses_proxy else _resolve(address)
     call = start(iter(requests), metadata=metadata)
-    _CALLS.add(call)
+    _CALLS[call] = members
     return call
