@@ -84,6 +84,7 @@ impl Worker {
             hello: proto::Hello {
                 name: name.into(),
                 capacity: DEFAULT_CAPACITY,
+                answers_pings: true,
                 ..proto::Hello::default()
             },
             steps: BTreeMap::new(),

@@ -186,7 +186,10 @@ impl Session {
                     });
                 });
             }
-            None => {}
+            // An empty message is a ping.
+            None => {
+                let _ = outbound.send(FromWorker::default());
+            }
         }
     }
 }

@@ -22,7 +22,10 @@ use anneal_statemachine::row::scoped_type;
 use async_trait::async_trait;
 use bytes::Bytes;
 use serde_json::Value;
-use tokio::sync::{mpsc, oneshot};
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    time::Instant,
+};
 
 use super::{scope::WorkerScope, types::coerce_properties};
 
@@ -31,10 +34,24 @@ use super::{scope::WorkerScope, types::coerce_properties};
 const DEFAULT_POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The `retry_after_ms` of a permanent failure whose call is repeated only at a user's request.
 const RETRY_NEVER_MS: u64 = u64::MAX;
+/// A worker that has been silent for this long must answer a ping before it receives a call. A busy
+/// worker therefore pays for at most one round trip in this time.
+const MAX_SILENCE: Duration = Duration::from_millis(50);
+const DISCONNECTED: &str = "the worker disconnected before the call was sent";
+
+/// The latest evidence of whether a worker is alive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Contact {
+    HeardAt(Instant),
+    Pinged,
+    Disconnected,
+}
 
 /// The outgoing messages and pending calls of one worker.
 pub struct WorkerCalls {
-    outbound: mpsc::Sender<Message>,
+    outbound: mpsc::Sender<proto::ToWorker>,
+    answers_pings: bool,
+    contact: watch::Sender<Contact>,
     last_id: AtomicU64,
     pending: Mutex<HashMap<u64, PendingCall>>,
 }
@@ -45,9 +62,11 @@ struct PendingCall {
 }
 
 impl WorkerCalls {
-    pub fn new(outbound: mpsc::Sender<Message>) -> Self {
+    pub fn new(outbound: mpsc::Sender<proto::ToWorker>, hello: &proto::Hello) -> Self {
         Self {
             outbound,
+            answers_pings: hello.answers_pings,
+            contact: watch::Sender::new(Contact::HeardAt(Instant::now())),
             last_id: AtomicU64::new(0),
             pending: Mutex::default(),
         }
@@ -55,6 +74,50 @@ impl WorkerCalls {
 
     fn pending(&self) -> std::sync::MutexGuard<'_, HashMap<u64, PendingCall>> {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records that the worker has sent a message of any kind.
+    pub fn on_message(&self) {
+        self.contact.send_replace(Contact::HeardAt(Instant::now()));
+    }
+
+    /// Declines every call that has not been sent yet. Returns the number of calls that the worker
+    /// may have started, and has not answered. No message may follow.
+    pub fn disconnect(&self) -> usize {
+        let pending = self.pending();
+        self.contact.send_replace(Contact::Disconnected);
+        pending.len()
+    }
+
+    /// Waits until the worker has shown that it is alive, or has disconnected. The death of a host
+    /// takes seconds to notice, and a call that is sent in that time has an unknown outcome.
+    async fn wait_for_contact(&self) {
+        if let Ok(permit) = self.outbound.reserve().await {
+            let needs_ping = self.contact.send_if_modified(|contact| {
+                let needs_ping = self.answers_pings
+                    && matches!(*contact, Contact::HeardAt(at) if at.elapsed() > MAX_SILENCE);
+                if needs_ping {
+                    *contact = Contact::Pinged;
+                }
+                needs_ping
+            });
+            if needs_ping {
+                permit.send(proto::ToWorker::default());
+            }
+        }
+        let mut contact = self.contact.subscribe();
+        // `wait_for` fails only if the sender is dropped, and `self` keeps the sender alive.
+        let _ = contact.wait_for(|it| *it != Contact::Pinged).await;
+    }
+
+    /// Adds a pending call, unless `disconnect` has already counted the pending calls.
+    fn register(&self, id: u64, call: PendingCall) -> Result<(), Failure> {
+        let mut pending = self.pending();
+        if *self.contact.borrow() == Contact::Disconnected {
+            return Err(not_sent(DISCONNECTED));
+        }
+        pending.insert(id, call);
+        Ok(())
     }
 
     /// Delivers a response to its caller. Responses to abandoned calls are ignored.
@@ -91,22 +154,26 @@ impl WorkerCalls {
         let id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let (answer, answered) = oneshot::channel();
         let progress = ctx.progress.clone();
-        self.pending().insert(
+        self.register(
             id,
             PendingCall {
                 response: answer,
                 progress,
             },
-        );
+        )?;
         let mut guard = CancelOnDrop {
             calls: self,
             id,
             completed: false,
         };
-        let call = proto::Call { id, ..call };
-        if self.outbound.send(Message::Call(call)).await.is_err() {
-            let message = "the worker has disconnected";
-            return Err(Failure::nothing_done(FailureClass::Transient, message));
+        let message = Some(Message::Call(proto::Call { id, ..call }));
+        if self
+            .outbound
+            .send(proto::ToWorker { message })
+            .await
+            .is_err()
+        {
+            return Err(not_sent(DISCONNECTED));
         }
         tokio::pin!(answered);
         let answer = tokio::select! {
@@ -127,6 +194,12 @@ impl WorkerCalls {
     }
 }
 
+/// Returns the failure of a call that the worker has never received. The cluster assigns such a call
+/// again without using an attempt.
+fn not_sent(reason: &str) -> Failure {
+    Failure::nothing_done(FailureClass::Aborted, reason)
+}
+
 /// Guard that sends a cancellation to the worker if a call is dropped before its response arrives.
 struct CancelOnDrop<'a> {
     calls: &'a WorkerCalls,
@@ -142,7 +215,8 @@ impl CancelOnDrop<'_> {
         };
         // Drop the cancellation if the outbound queue is full. A full queue means that the worker
         // has stopped reading messages, so its lease will expire anyway.
-        let _ = self.calls.outbound.try_send(Message::Cancel(cancel));
+        let message = Some(Message::Cancel(cancel));
+        let _ = self.calls.outbound.try_send(proto::ToWorker { message });
     }
 }
 
@@ -210,6 +284,11 @@ impl WorkerProvider {
             let message = "no worker for this type is connected";
             Failure::nothing_done(FailureClass::Transient, message)
         })?;
+        tokio::select! {
+            biased;
+            () = calls.wait_for_contact() => {}
+            () = ctx.cancel.cancelled() => return Err(not_sent("the call is no longer needed")),
+        }
         let ends_in = match ctx.not_after {
             BootTime::NEVER => Duration::ZERO,
             at => at.remaining().max(Duration::from_millis(1)),
@@ -499,4 +578,67 @@ fn unexpected_response(action: Action) -> Failure {
         action.as_str_name()
     );
     Failure::unknown_outcome(FailureClass::Permanent, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use tokio::time::timeout;
+
+    use super::*;
+
+    fn silent_worker(answers_pings: bool) -> (WorkerCalls, mpsc::Receiver<proto::ToWorker>) {
+        let (outbound, sent) = mpsc::channel(8);
+        let hello = proto::Hello {
+            answers_pings,
+            ..proto::Hello::default()
+        };
+        let calls = WorkerCalls::new(outbound, &hello);
+        let heard_at = Instant::now() - 2 * MAX_SILENCE;
+        calls.contact.send_replace(Contact::HeardAt(heard_at));
+        (calls, sent)
+    }
+
+    fn pending_call() -> PendingCall {
+        PendingCall {
+            response: oneshot::channel().0,
+            progress: None,
+        }
+    }
+
+    #[tokio::test]
+    async fn calls_wait_until_a_silent_worker_answers_one_ping() {
+        let (calls, mut sent) = silent_worker(true);
+        let mut first = pin!(calls.wait_for_contact());
+        let mut second = pin!(calls.wait_for_contact());
+        assert!(timeout(Duration::ZERO, &mut first).await.is_err());
+        assert!(timeout(Duration::ZERO, &mut second).await.is_err());
+        assert_eq!(sent.try_recv(), Ok(proto::ToWorker::default()));
+        assert!(sent.try_recv().is_err());
+        calls.on_message();
+        first.await;
+        second.await;
+        assert!(calls.register(1, pending_call()).is_ok());
+    }
+
+    #[tokio::test]
+    async fn released_worker_receives_no_ping() {
+        let (calls, mut sent) = silent_worker(false);
+        calls.wait_for_contact().await;
+        assert!(sent.try_recv().is_err());
+    }
+
+    #[tokio::test]
+    async fn disconnection_declines_only_the_calls_that_were_not_sent() {
+        let (calls, _sent) = silent_worker(true);
+        assert!(calls.register(1, pending_call()).is_ok());
+        let mut waiting = pin!(calls.wait_for_contact());
+        assert!(timeout(Duration::ZERO, &mut waiting).await.is_err());
+        assert_eq!(calls.disconnect(), 1);
+        waiting.await;
+        let declined = calls.register(2, pending_call()).unwrap_err();
+        assert_eq!(declined.class, FailureClass::Aborted);
+        assert_eq!(declined.verdict, FailureEffect::NothingDone);
+    }
 }

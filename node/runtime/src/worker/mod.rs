@@ -53,6 +53,9 @@ const MAX_CAPACITY: u32 = 10_000;
 /// When a worker shuts down, how long to wait for its remaining results to reach the leader. If a
 /// result does not arrive, its instance is probed later.
 const FINAL_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
+/// When a worker disconnects, how long to wait until its unsent calls are declined. That takes two
+/// log entries, and delays the recovery of the calls that were sent.
+const DECLINE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Maximum size of a message from a worker.
 ///
@@ -180,7 +183,7 @@ impl Workers for WorkerService {
         let (number, engine) = self.allocate_engine(&worker)?;
         let (outbound, out) = mpsc::channel(MAX_QUEUED_MESSAGES);
         let (messages, unsent) = mpsc::channel(MAX_QUEUED_MESSAGES);
-        let calls = Arc::new(WorkerCalls::new(messages.clone()));
+        let calls = Arc::new(WorkerCalls::new(messages.clone(), &worker.hello));
         let connection = WorkerConnection {
             service: self.clone(),
             number,
@@ -266,13 +269,10 @@ async fn receive_hello(inbound: &mut Streaming<FromWorker>) -> Result<proto::Hel
 }
 
 async fn forward_messages(
-    mut unsent: mpsc::Receiver<Message>,
+    mut unsent: mpsc::Receiver<ToWorker>,
     outbound: mpsc::Sender<Result<ToWorker, Status>>,
 ) {
     while let Some(message) = unsent.recv().await {
-        let message = ToWorker {
-            message: Some(message),
-        };
         if outbound.send(Ok(message)).await.is_err() {
             return;
         }
@@ -289,49 +289,69 @@ struct WorkerConnection {
 }
 
 impl WorkerConnection {
-    async fn run_stream(self, mut inbound: Streaming<FromWorker>, messages: mpsc::Sender<Message>) {
+    async fn run_stream(
+        self,
+        mut inbound: Streaming<FromWorker>,
+        messages: mpsc::Sender<ToWorker>,
+    ) {
         let mut incarnation = self.engine.incarnation();
         // Force an initial check, because the engine may already be registered.
         incarnation.mark_changed();
         let mut lease = self.engine.lease_end();
         let stop = self.service.context.stop.clone();
         let mut welcome_sent = false;
-        let released = wait_until_released(&self.engine, &self.service.context.replica);
+        let released = wait_until_released(&self.engine, &self.service.context.replica, 0);
         let drained = wait_until_drained(&self.engine, released, FINAL_REPORT_TIMEOUT);
         let mut drained = std::pin::pin!(drained);
         loop {
             let outgoing = tokio::select! {
-                           message = inbound.next() => match message {
-                               Some(Ok(FromWorker { message: Some(message) })) => {
-                                   self.handle_message(message);
-                                   continue;
-                               }
-                               Some(Ok(_)) => continue,
-                               Some(Err(_)) | None => return,
-                           },
-                           _ = incarnation.changed(), if !welcome_sent => {
-                               if incarnation.borrow_and_update().is_none() {
-                                   continue;
-                               }
-                               welcome_sent = true;
-                               Message::Welcome(proto::Welcome {
-                                   cluster_id: self.service.context.replica.addressee().cluster_id.clone(),
-                                   engine: self.engine.profile.member,
-            honours_retry: true,
-                               })
-                           }
-                           _ = lease.changed() => {
-                               let ends_in = lease.borrow_and_update().remaining();
-                               Message::Lease(proto::Lease {
-                                   ends_in_ms: u64::try_from(ends_in.as_millis()).unwrap_or(u64::MAX),
-                               })
-                           }
-                           () = &mut drained => return,
-                           () = stop.cancelled() => return,
-                       };
-            if messages.send(outgoing).await.is_err() {
-                return;
+                message = inbound.next() => {
+                    let Some(Ok(FromWorker { message })) = message else { break };
+                    self.calls.on_message();
+                    if let Some(message) = message {
+                        self.handle_message(message);
+                    }
+                    continue;
+                }
+                _ = incarnation.changed(), if !welcome_sent => {
+                    if incarnation.borrow_and_update().is_none() {
+                        continue;
+                    }
+                    welcome_sent = true;
+                    Message::Welcome(proto::Welcome {
+                        cluster_id: self.service.context.replica.addressee().cluster_id.clone(),
+                        engine: self.engine.profile.member,
+                        honours_retry: true,
+                    })
+                }
+                _ = lease.changed() => {
+                    let ends_in = lease.borrow_and_update().remaining();
+                    Message::Lease(proto::Lease {
+                        ends_in_ms: u64::try_from(ends_in.as_millis()).unwrap_or(u64::MAX),
+                    })
+                }
+                () = &mut drained => return,
+                () = stop.cancelled() => return,
+            };
+            let message = Some(outgoing);
+            if messages.send(ToWorker { message }).await.is_err() {
+                break;
             }
+        }
+        self.decline_unsent_calls().await;
+    }
+
+    /// Returns the assignments that a disconnected worker has never received, so that other workers
+    /// can take them. The calls that were sent may still be running, so only the end of the lease
+    /// releases them.
+    async fn decline_unsent_calls(&self) {
+        let context = &self.service.context;
+        let sent = self.calls.disconnect();
+        self.engine.drain();
+        let released = wait_until_released(&self.engine, &context.replica, sent);
+        tokio::select! {
+            _ = timeout(DECLINE_TIMEOUT, released) => {}
+            () = context.stop.cancelled() => {}
         }
     }
 
@@ -363,15 +383,16 @@ async fn wait_until_drained(
     let _ = timeout(report_timeout, reported).await;
 }
 
-/// Waits until the log has no assignment for the engine, and admits none. The leader may assign a
-/// step before it learns of the drain, and a step that nobody declines counts as a lost attempt.
-async fn wait_until_released(engine: &Engine, replica: &Replica) {
+/// Waits until the log has at most `kept` assignments for the engine, and admits no more. The leader
+/// may assign a step before it learns of the drain, and a step that nobody declines counts as a lost
+/// attempt.
+async fn wait_until_released(engine: &Engine, replica: &Replica, kept: usize) {
     let is_released = |state: &StateMachine| {
         let incarnation = *engine.incarnation().borrow();
         incarnation.is_none_or(|own| {
             let registered = state.engine(own.member).filter(|found| found.engine == own);
             registered.is_none_or(|found| found.row.lease != LeaseState::Live)
-                && state.assignments_of(own).next().is_none()
+                && state.assignments_of(own).nth(kept).is_none()
         })
     };
     let mut applied = replica.applied();

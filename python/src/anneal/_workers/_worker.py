@@ -147,6 +147,7 @@ class Worker:
 
     def _hello(self, capacity: int) -> Any:
         hello = work.Hello(name=f"{label()}@{socket.gethostname()}", capacity=capacity, namespace=self._cluster.namespace)
+        hello.answers_pings = True
         for name, value in self._labels.items():
             hello.labels.add(name=name, value=value)
         hello.types.extend(type_declarations(self._steps))

@@ -130,7 +130,10 @@ class WorkerStream:
 
     def _handle_message(self, message: Any) -> None:
         kind = message.WhichOneof("message")
-        if kind == "welcome":
+        if kind is None:
+            # An empty message is a ping.
+            self._outbox.put(work.FromWorker())
+        elif kind == "welcome":
             self.registered.set()
         elif kind == "call":
             call, outbox = message.call, self._outbox
