@@ -11,7 +11,7 @@ from support import TIMEOUT_SECONDS, Sandbox, wait_until
 import anneal
 from anneal._wire import api, work
 from anneal._workers._executor import Executor
-from anneal._workers._failures import CREATE, DELETE, EFFECT_UNKNOWN, READ, RETRY_NEVER_MS, UPDATE, _message, is_permanent
+from anneal._workers._failures import CREATE, DELETE, EFFECT_UNKNOWN, READ, UPDATE, _message, is_permanent
 from anneal._workers._outcomes import Outcome, OutcomeCache
 
 
@@ -203,7 +203,7 @@ def test_failed_call_is_retried_in_the_background_only_on_a_fact_or_a_declaratio
         execute(executor, action=READ, lost=action)
         failure = execute(executor, action=action).failure
     assert failure.message
-    assert (failure.retry_after_ms != RETRY_NEVER_MS) == is_retried
+    assert failure.needs_request != is_retried
 
 
 @pytest.mark.parametrize(("elapsed_ms", "is_retried"), [(100, True), (60_000, False)])

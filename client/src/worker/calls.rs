@@ -40,8 +40,6 @@ const PROVISIONAL_LEASE: Duration = Duration::from_secs(2);
 /// Name of the resource attribute through which a template reads a step's whole return value. Each
 /// field of that value is also available as an attribute of its own.
 const RESULT_ATTRIBUTE: &str = "result";
-/// The `retry_after_ms` of a permanent failure whose call is repeated only at a user's request.
-const RETRY_NEVER_MS: u64 = u64::MAX;
 /// Delay between announcing a finding and running the create. The cluster accepts no shorter delay.
 const ANNOUNCEMENT_DELAY: Duration = Duration::from_millis(100);
 
@@ -272,7 +270,7 @@ impl CallExecutor {
             failed = failed.without_blind_retry();
             // Without `read`, the type's policy already ends the retries of a create or an update.
             if !failed.is_transient && (has_read || call.action() == Action::Delete) {
-                failed = failed.after(Duration::from_millis(RETRY_NEVER_MS));
+                failed = failed.until_requested();
             }
         }
         let partial_result = ctx.take_partial_result();
@@ -424,6 +422,7 @@ fn failure(failed: Failed, effect: Effect) -> Answer {
     };
     Answer::Failure(proto::Failure {
         pending: failed.is_pending,
+        needs_request: failed.needs_request,
         message: failed.message,
         class: class.into(),
         effect: effect.into(),

@@ -15,6 +15,8 @@ pub struct Failed {
     /// Whether the call may have had an effect, and the step has not asked for a retry.
     pub(super) is_in_doubt: bool,
     pub(super) is_pending: bool,
+    /// Whether only a user's request repeats the call.
+    pub(super) needs_request: bool,
     pub(super) after: Duration,
 }
 
@@ -26,6 +28,7 @@ impl Failed {
             is_transient: true,
             is_in_doubt: false,
             is_pending: false,
+            needs_request: false,
             after: Duration::ZERO,
         }
     }
@@ -66,6 +69,12 @@ impl Failed {
              again. If the step is safe to repeat, return `Failed::try_again`",
             self.message
         ))
+    }
+
+    /// Prevents the background retries of a permanent failure.
+    pub(super) fn until_requested(mut self) -> Self {
+        self.needs_request = true;
+        self
     }
 
     /// Sets the minimum delay before the next attempt.

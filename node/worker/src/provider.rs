@@ -32,8 +32,6 @@ use super::{scope::WorkerScope, types::coerce_properties};
 /// Delay before a call is repeated if the worker reports that the step is still pending, and does
 /// not specify a delay.
 const DEFAULT_POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// The `retry_after_ms` of a permanent failure whose call is repeated only at a user's request.
-const RETRY_NEVER_MS: u64 = u64::MAX;
 /// A worker that has been silent for this long must answer a ping before it receives a call. A busy
 /// worker therefore pays for at most one round trip in this time.
 const MAX_SILENCE: Duration = Duration::from_millis(50);
@@ -565,7 +563,7 @@ fn decode_failure(ctx: &CallContext, failure: proto::Failure) -> Failure {
         verdict,
         ..Failure::nothing_done(class, failure.message)
     };
-    if class == FailureClass::Permanent && failure.retry_after_ms == RETRY_NEVER_MS {
+    if class == FailureClass::Permanent && failure.needs_request {
         return decoded.without_retry();
     }
     let wait = Duration::from_millis(failure.retry_after_ms);

@@ -1,6 +1,6 @@
 //! Answers the cluster's requests to read an object, and recovers calls whose outcome was lost.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use anneal_proto::worker::v1::{
     self as proto,
@@ -10,10 +10,7 @@ use anneal_proto::worker::v1::{
 };
 use serde_json::Value;
 
-use super::{
-    CachedCall, CallExecutor, RETRY_NEVER_MS, deadline_of, failure, step_input, success,
-    unknown_outcome,
-};
+use super::{CachedCall, CallExecutor, deadline_of, failure, step_input, success, unknown_outcome};
 use crate::worker::{
     Context, Failed,
     history::{Finding, History},
@@ -137,7 +134,7 @@ fn answer_without_repetition(
         return None;
     }
     // Failing the probe keeps the outcome unknown, so the create keeps its key.
-    let failed = Failed::give_up(NOT_REPEATED).after(Duration::from_millis(RETRY_NEVER_MS));
+    let failed = Failed::give_up(NOT_REPEATED).until_requested();
     Some(failure(failed, Effect::None))
 }
 
@@ -161,8 +158,7 @@ fn existing_object(step: &StepFunctions, call: &proto::Call, found: Option<Value
 
 /// Returns whether a failed call must not run again until a user asks for that.
 fn is_final(failed: &proto::Failure) -> bool {
-    failed.class() == Class::Permanent
-        && (failed.effect() == Effect::None || failed.retry_after_ms == RETRY_NEVER_MS)
+    failed.class() == Class::Permanent && (failed.effect() == Effect::None || failed.needs_request)
 }
 
 fn cannot_tell(message: String) -> Answer {

@@ -86,7 +86,7 @@ fn is_repeated(answer: &Answer) -> bool {
 }
 
 fn is_never_retried(answer: &Answer) -> bool {
-    matches!(answer, Answer::Failure(failure) if failure.retry_after_ms == RETRY_NEVER_MS)
+    matches!(answer, Answer::Failure(failure) if failure.needs_request)
 }
 
 fn lost_reply() -> Failed {

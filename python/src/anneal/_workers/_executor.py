@@ -38,7 +38,6 @@ from ._failures import (
     NOT_STARTED,
     OWNERSHIP_CHECK,
     READ,
-    RETRY_NEVER_MS,
     UPDATE,
     is_permanent,
     may_repeat,
@@ -116,7 +115,7 @@ class Executor:
             answer.MergeFrom(outcome.answer)
         # A failure with an unknown effect comes back here after its probe. A policy ends the retries of all calls but an undo.
         if outcome.is_final and answer.failure.effect == EFFECT_NONE and (call.action == DELETE or not step.declared_policy()):
-            answer.failure.retry_after_ms = RETRY_NEVER_MS
+            answer.failure.needs_request = True
 
     def _run_once(self, step: Step[Any], ctx: Context, call: Any) -> Outcome:
         return self._outcomes.run_once(call.key, lambda: self._run_action(step, ctx, call))
@@ -346,7 +345,7 @@ class Executor:
         elif needs_request and not self._is_requested_again(call):
             # Failing the probe keeps the outcome unknown, so the step keeps its key, and no rollback passes over its effect.
             answer.failure.CopyFrom(to_failure(None, call, Fail(NOT_RESUMED)))
-            answer.failure.retry_after_ms = RETRY_NEVER_MS
+            answer.failure.needs_request = True
         else:
             self._repeat_lost_call(step, ctx, call, answer)
 

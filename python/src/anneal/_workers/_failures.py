@@ -30,8 +30,6 @@ NOT_RESUMED = (
     "the step was interrupted and may have had an effect, so it was not repeated: check that, and run the flow again or use "
     '`anneal resource resolve`. If the step is safe to repeat, declare `lost="again"`'
 )
-#: The `retry_after_ms` of a permanent failure whose call is repeated only at a user's request.
-RETRY_NEVER_MS = 2**64 - 1
 _MAX_MESSAGE_LENGTH = 4_000
 
 
