@@ -200,8 +200,14 @@ impl FlowHandle {
                 continue;
             };
             // This process may be the only worker that can undo the steps of a cancelled flow.
-            if !is_paused || !self.is_rollback_due(revision).await {
+            if !is_paused {
                 return Ok(outcome);
+            }
+            match self.is_rollback_due(revision).await {
+                Ok(true) => {}
+                Ok(false) => return Ok(outcome),
+                Err(Error::NotFound(_)) => return Ok(FlowOutcome::Deleted),
+                Err(error) => return Err(error),
             }
             let rollback = async {
                 while let Some(stack) = next_snapshot(&mut watch).await? {
@@ -219,22 +225,21 @@ impl FlowHandle {
     }
 
     /// Returns whether a rollback of the paused `revision` is announced, or has already started.
-    async fn is_rollback_due(&self, revision: u64) -> bool {
+    async fn is_rollback_due(&self, revision: u64) -> Result<bool, Error> {
         let events = self
             .client
             .newest_events(&self.stack, MAX_EVENTS_AFTER_ANNOUNCEMENT);
-        // Without the events, the pause is the last known state.
-        let events = events.await.unwrap_or_default();
+        let events = events.await?;
         let mut recent = events
             .iter()
             .take_while(|event| event.revision >= revision && event.kind != "resumed");
-        recent.any(|event| {
+        Ok(recent.any(|event| {
             let signal = event
                 .arguments
                 .get("id")
                 .filter(|id| *id == ROLLBACK_SIGNAL_ID);
             event.revision > revision || (event.kind == "signalled" && signal.is_some())
-        })
+        }))
     }
 
     /// Cancels the workflow's current run, and starts undoing the steps of that run.
