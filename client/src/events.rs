@@ -69,26 +69,36 @@ impl Client {
         Ok(reply.await?.events)
     }
 
-    /// Returns up to `limit` events of a resource and of its stack, newest first.
-    pub(crate) async fn newest_resource_events(
+    /// Returns the events of a resource and of its stack, newest first. They reach back to the log
+    /// entry `index` or beyond, unless the cluster no longer retains such events.
+    pub(crate) async fn resource_events_back_to(
         &self,
         stack: &StackName,
         resource: &str,
-        limit: u32,
+        index: u64,
     ) -> Result<Vec<v1::Event>, crate::Error> {
-        let request = v1::ListEventsRequest {
+        let mut request = v1::ListEventsRequest {
             stack: Some(stack.reference(Read::default())),
             resource: resource.to_owned(),
             with_stack: true,
-            page_size: limit,
             newest_first: true,
             ..Default::default()
         };
-        let reply = self.read(|channel| {
-            let request = request.clone();
-            async move { events_stub(channel).list(request).await }
-        });
-        Ok(reply.await?.events)
+        let mut events = Vec::new();
+        loop {
+            let reply = self
+                .read(|channel| {
+                    let request = request.clone();
+                    async move { events_stub(channel).list(request).await }
+                })
+                .await?;
+            let is_far_enough = reply.events.last().is_some_and(|it| it.index <= index);
+            events.extend(reply.events);
+            if is_far_enough || reply.next_page_token.is_empty() {
+                return Ok(events);
+            }
+            request.page_token = reply.next_page_token;
+        }
     }
 
     /// Streams a stack's events in order, without gaps or duplicates, even if members fail.

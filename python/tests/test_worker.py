@@ -27,8 +27,10 @@ EMPTY_CLUSTER: Any = type("Cluster", (), {"namespace": "default", "call": static
 def cluster_with(*events: Any) -> Any:
     """Return a cluster that has recorded `events`, oldest first, for instance 1."""
 
-    def call(method: str, _request: Any) -> Any:
-        return api.ListEventsReply(events=reversed(events)) if method.endswith("Events/List") else api.Resource(instance=1)
+    def call(method: str, request: Any) -> Any:
+        if method.endswith("Events/List"):
+            return api.ListEventsReply(events=reversed(events) if request.newest_first else events)
+        return api.Resource(instance=1)
 
     return type("Cluster", (), {"namespace": "default", "call": staticmethod(call)})()
 
@@ -237,6 +239,14 @@ def test_crashed_step_is_repeated_only_on_a_declaration_or_a_request(
     answer = execute(Executor(cluster, lambda _: step), action=READ, lost=CREATE, instance="a-1", key="a-1-create-5")
     assert answer.WhichOneof("answer") == ("made" if is_repeated else "failure")
     assert ('lost="again"' in answer.failure.message) != is_repeated
+
+
+@pytest.mark.parametrize(("oldest_index", "expected"), [(3, "made"), (6, "failure")])
+def test_object_completes_a_crashed_step_only_if_no_announcement_can_have_expired(oldest_index: int, expected: str) -> None:
+    step = run_cell("@anneal.step(read=lambda: 'found', undo=lambda: None)\ndef cell(): pass")
+    cluster = cluster_with(api.Event(stack_id=3, index=oldest_index), api.Event(stack_id=3, index=7, kind="unknown", instance=1))
+    answer = execute(Executor(cluster, lambda _: step), action=READ, lost=CREATE, instance="a-1", key="a-1-create-5")
+    assert answer.WhichOneof("answer") == expected
 
 
 def test_step_that_fails_when_it_is_resumed_runs_only_once_more() -> None:

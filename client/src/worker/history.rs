@@ -10,9 +10,6 @@ use crate::{
     name::{Read, ResourceName, StackName},
 };
 
-/// Number of events that are searched. Only the events of retries and requests follow a lost call.
-const MAX_EVENTS: u32 = 1_000;
-
 /// Loads the history of a call. Tests replace the cluster with a function.
 pub(super) type HistorySource =
     Box<dyn Fn(&proto::Call) -> BoxFuture<'static, Result<History, Error>> + Send + Sync>;
@@ -48,14 +45,22 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Returns the finding that preceded the create with this `key`.
+    /// Returns the finding that preceded the create with this `key`. If its announcement may have
+    /// expired, assumes that the object was present, which permits neither a success nor an undo.
     pub(super) fn finding(&self, key: &str) -> Finding {
         let is_announced = |finding: &Finding| {
             let announcement = finding.announcement(key);
             announcement.is_some_and(|text| self.events.iter().any(|it| it.text.contains(&text)))
         };
         let mut findings = [Finding::Present, Finding::Unreadable].into_iter();
-        findings.find(is_announced).unwrap_or(Finding::Absent)
+        // Events expire oldest first, and an announcement follows the first attempt.
+        let is_complete = self.events.iter().any(|it| it.index <= first_index(key));
+        let unannounced = if is_complete {
+            Finding::Absent
+        } else {
+            Finding::Present
+        };
+        findings.find(is_announced).unwrap_or(unannounced)
     }
 
     /// Returns whether a user has asked for the create with this `key` since its last attempt began.
@@ -63,8 +68,7 @@ impl History {
     /// The cluster may notice a loss only after the request. Each attempt but the first has used up
     /// one request, so the request is new if the ended attempts do not outnumber the requests.
     pub(super) fn is_requested_again(&self, key: &str) -> bool {
-        // A key ends with the log index of its first attempt.
-        let first_index = last_number(key).unwrap_or(0);
+        let first_index = first_index(key);
         let mut requests = 0_usize;
         let mut ended_attempts = 0_usize;
         for event in self.events.iter().take_while(|it| it.index > first_index) {
@@ -105,7 +109,8 @@ async fn load(client: Client, call: proto::Call) -> Result<History, Error> {
         let is_current = instance == Some(resource.instance);
         let is_deposed = (resource.deposed.iter()).any(|old| instance == Some(old.instance));
         if is_current || is_deposed {
-            let events = client.newest_resource_events(&name.stack, &name.name, MAX_EVENTS);
+            let since = first_index(&call.key);
+            let events = client.resource_events_back_to(&name.stack, &name.name, since);
             return Ok(History {
                 events: events.await?,
                 is_removed: is_deposed || resource.phase == "unwanted",
@@ -122,6 +127,11 @@ fn is_request(event: &v1::Event) -> bool {
         "unchanged" | "resolved" | "resumed" => true,
         _ => false,
     }
+}
+
+/// Returns the log index of a call's first attempt, with which the call's key ends.
+fn first_index(key: &str) -> u64 {
+    last_number(key).unwrap_or(0)
 }
 
 fn last_number(identifier: &str) -> Option<u64> {
@@ -158,6 +168,14 @@ mod tests {
         assert!(!is_requested(&["unknown", "unchanged", "unknown"]));
         assert!(!is_requested(&["failed", "revised", "unknown"]));
         assert!(is_requested(&["unknown", "unknown", "resolved"]));
+    }
+
+    #[test]
+    fn object_counts_as_absent_only_if_no_announcement_can_have_expired() {
+        let history = history(&["revised", "unknown"]);
+        assert_eq!(history.finding("c-1-create-10"), Finding::Absent);
+        assert_eq!(history.finding("c-1-create-9"), Finding::Present);
+        assert_eq!(History::default().finding("c-1-create-9"), Finding::Present);
     }
 
     #[test]

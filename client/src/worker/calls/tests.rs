@@ -222,7 +222,9 @@ async fn older_object_does_not_complete_an_interrupted_create() {
     assert!(matches!(answer, Answer::Made(made) if made.may_be_adopted));
 
     // Without an announcement, the object was absent before the create.
-    let answer = probe(step(), History::default()).await;
+    let mut complete = history_with("revised", "");
+    complete.events[0].index = 4;
+    let answer = probe(step(), complete).await;
     assert!(!is_repeated(&answer), "{answer:?}");
     assert!(matches!(answer, Answer::Made(made) if !made.may_be_adopted));
 }

@@ -86,6 +86,10 @@ class StackClient:
         """Yield the retained events, newest first."""
         return self._pages("/anneal.v1.Events/List", api.ListEventsRequest(stack=self.ref(), newest_first=True, **fields), "events")
 
+    def oldest_event(self) -> Any:
+        """Return the oldest retained event, or None."""
+        return next(self._pages("/anneal.v1.Events/List", api.ListEventsRequest(stack=self.ref(), page_size=1), "events"), None)
+
     def changes_after(self, revision: int) -> list[Any]:
         """Return the later revisions, oldest first, except those that expand a map."""
         return [item for item in self.history() if item.revision > revision and MAP_AUTHOR not in item.by]

@@ -46,7 +46,7 @@ from ._failures import (
 from ._flow_hints import used_paths
 from ._lost_calls import has_timed_out, is_requested_again
 from ._missing_items import MissingItems
-from ._older_objects import FOUND_MESSAGE, SPARED_REMARK, announcement_of, spares_older_objects
+from ._older_objects import FOUND_MESSAGE, SPARED_REMARK, announcement_of, is_announced, spares_older_objects
 from ._outcomes import Outcome, OutcomeCache
 from ._preliminary_read import Before, Finding, is_nothing, read_before_create
 from ._secrets import masked, remember_secret, without_secrets
@@ -158,7 +158,7 @@ class Executor:
 
     def _has_announced(self, call: Any) -> bool:
         earlier = self._outcomes.last_finished(call.key)
-        return bool(earlier and earlier.before.announcement) or announcement_of(self._cluster, call) is not None
+        return bool(earlier and earlier.before.announcement) or is_announced(self._cluster, call)
 
     def _has_timed_out(self, step: Step[Any], call: Any) -> bool:
         return bool(step.timeout and has_timed_out(self._cluster, call, step.timeout))

@@ -44,28 +44,50 @@ def replaces_own_object(cluster: Cluster, call: Any) -> bool:
     stack = find_stack(cluster, call)
     if not (stack and (resource := stack.resource(call.resource)) and resource.deposed):
         return False
-    return not {item.instance for item in resource.deposed} <= _announcements(stack, call).keys()
+    announcements = _announcements(stack, call)
+    return any(not _announcement(stack, announcements, item.instance) for item in resource.deposed)
+
+
+def is_announced(cluster: Cluster, call: Any) -> bool:
+    """Return whether the cluster retains an announcement for a create."""
+    stack = find_stack(cluster, call)
+    return bool(stack and _announcements(stack, call)[_instance(call)])
 
 
 def announcement_of(cluster: Cluster, call: Any) -> str | None:
-    """Return `FOUND_MESSAGE` or `UNREADABLE_MESSAGE`, if the cluster stored one before the step of a create started."""
+    """Return `FOUND_MESSAGE` or `UNREADABLE_MESSAGE`, if the cluster may have stored one before the step of a create started."""
     stack = find_stack(cluster, call)
-    return _announcements(stack, call).get(_instance(call)) if stack else None
+    return _announcement(stack, _announcements(stack, call), _instance(call)) if stack else FOUND_MESSAGE
 
 
 def attempts_without_object(cluster: Cluster, call: Any) -> list[Any]:
     """Return the events of the earlier attempts at a create that found no object, ran the step, and raised an exception."""
     stack = find_stack(cluster, call)
-    events = stack.recent_events(resource=call.resource) if stack else ()
-    attempts = itertools.takewhile(lambda event: event.kind not in ("created", "instance_deleted"), events)
+    events = list(stack.recent_events(resource=call.resource)) if stack else []
+    attempts = list(itertools.takewhile(lambda event: event.kind not in ("created", "instance_deleted"), events))
     errors = [event for event in attempts if event.kind in ("failed", "retrying") and event.code == "external" and not event.instance]
-    if any(map(is_announcement, errors)):
+    if not (stack and errors) or any(map(is_announcement, errors)) or (len(attempts) == len(events) and _has_expired_events(stack)):
         return []
     return [event for event in errors if OWNERSHIP_CHECK not in event.text and NOT_STARTED not in event.text]
 
 
-def _announcements(stack: StackClient, call: Any) -> dict[int, str]:
-    """Attribute each announcement, whose event names no instance, to the next new instance of the resource."""
+def _announcement(stack: StackClient, announcements: dict[int, str | None], instance: int) -> str | None:
+    """Return the announcement of an instance. If that may have expired, return the one that permits no success and no undo."""
+    # Events expire oldest first, so an event of an older instance proves that no announcement of this instance has expired.
+    has_predecessor = instance in list(announcements)[1:]
+    if announcements.get(instance) or has_predecessor:
+        return announcements[instance]
+    return FOUND_MESSAGE if _has_expired_events(stack) else None
+
+
+def _has_expired_events(stack: StackClient) -> bool:
+    # A stack's id is the log index of its first event.
+    oldest = stack.oldest_event()
+    return oldest is None or bool(oldest.index > oldest.stack_id)
+
+
+def _announcements(stack: StackClient, call: Any) -> dict[int, str | None]:
+    """Attribute each announcement, whose event names no instance, to the next new instance of the resource, oldest first."""
     messages: dict[int, str | None] = {}
     latest = None
     for event in reversed(list(stack.recent_events(resource=call.resource))):
@@ -75,7 +97,7 @@ def _announcements(stack: StackClient, call: Any) -> dict[int, str]:
             messages[event.instance] = latest
             latest = None
     messages[_instance(call)] = latest
-    return {instance: message for instance, message in messages.items() if message}
+    return messages
 
 
 def _instance(call: Any) -> int:
