@@ -96,13 +96,12 @@ fn left_behind(
         }
     }
     let suspects = lookalikes.iter().map(|(stack, _)| *stack).collect();
-    let proved = former_remote::prove(survey.ctx, &survey.paths.repository.top, suspects);
+    let conflicts = former_remote::conflicts(survey.ctx, &survey.paths.repository.top, suspects);
     let mut failing = Vec::<Candidate>::new();
     for (stack, mut root) in lookalikes {
-        if proved.iter().any(|it| it.id == stack.id)
+        if let Some(conflict) = conflicts.get(&stack.id)
             && !failing.iter().any(|it| it.is_sibling_of(&root))
         {
-            let conflict = former_remote::conflict(survey.ctx, stack);
             root.fail(format!("{conflict}\n  {}", conflict.way_out));
             failing.push(root);
         }

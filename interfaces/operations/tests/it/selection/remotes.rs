@@ -110,6 +110,26 @@ async fn clone_with_another_remote_makes_no_second_stack() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn failing_git_rules_out_no_stack() {
+    let project = applied().await;
+    project.clone_first("broken", 9, "team/platform");
+    fs::remove_dir_all(project.path("broken/.git/objects")).unwrap();
+    let refusal = "`git` cannot tell";
+    assert_fails(project.apply(argument("broken/app").yes()).await, refusal);
+    let [Some(problem)] = &project.problems_below("broken").await[..] else {
+        panic!("the clone has no failing root");
+    };
+    assert_contains(problem, refusal);
+    project.deploy(argument("broken/app").stack("own")).await;
+
+    // A repository without commits is an answer.
+    project.write("new/app/main.tf", MAIN);
+    project.git("new", "init");
+    project.set_remote("new", "team/new");
+    assert_ne!(project.deploy(argument("new/app")).await, "app");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn root_of_the_same_name_without_the_commit_gets_its_own_stack() {
     let project = applied().await;
     project.add_repository("unrelated");

@@ -1,6 +1,7 @@
 //! Asks Git whether a checkout contains a commit, or shares its history with another.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::path::Path;
 use std::process::Output;
 
@@ -29,7 +30,7 @@ pub fn ancestry(environment: &Environment, directory: &Path, commit: &str) -> An
     let Some(history) = History::of(environment, directory).filter(|_| is_hash(commit)) else {
         return Ancestry::Unknown;
     };
-    let exit_code = |arguments: &[&str]| history.run(arguments)?.status.code();
+    let exit_code = |arguments: &[&str]| history.run(arguments).ok()?.status.code();
     let in_history = exit_code(&["merge-base", "--is-ancestor", commit, "HEAD"]);
     if in_history == Some(0) {
         return Ancestry::Contained;
@@ -44,9 +45,9 @@ pub fn ancestry(environment: &Environment, directory: &Path, commit: &str) -> An
         return Ancestry::Unknown;
     }
     match history.is_shallow() {
-        Some(false) => Ancestry::Missing,
-        Some(true) => Ancestry::Shallow,
-        None => Ancestry::Unknown,
+        Ok(false) => Ancestry::Missing,
+        Ok(true) => Ancestry::Shallow,
+        Err(_) => Ancestry::Unknown,
     }
 }
 
@@ -60,34 +61,46 @@ pub struct SharedCommits {
 
 /// Finds the `commits` that belong to the history of the checkout that contains the canonical
 /// `directory`, on any branch.
+///
+/// # Errors
+///
+/// Fails if Git cannot be started, or cannot read the repository.
 pub fn shared_commits(
     environment: &Environment,
     directory: &Path,
     commits: &[&str],
-) -> SharedCommits {
+) -> io::Result<SharedCommits> {
     let Some(history) = History::of(environment, directory) else {
-        return SharedCommits::default();
+        return Ok(SharedCommits::default());
     };
-    let is_shallow = history.is_shallow() == Some(true);
     let wanted = BTreeSet::from_iter(commits.iter().copied().filter(|commit| is_hash(commit)));
+    let is_shallow = history.is_shallow()?;
+    // A new repository has no history.
+    if wanted.is_empty() || !history.confirms(&["rev-parse", "--quiet", "--verify", "HEAD"])? {
+        return Ok(SharedCommits::default());
+    }
     let mut arguments = vec!["rev-list", "--no-walk", "--ignore-missing"];
     arguments.extend(&wanted);
     arguments.push("--");
-    let mut found = history.lines(&arguments);
+    let mut found = BTreeSet::new();
+    for commit in history.lines(&arguments)? {
+        // A clone may borrow its objects from a cache that holds unrelated repositories too.
+        if is_shallow || history.confirms(&["merge-base", &commit, "HEAD"])? {
+            found.insert(commit);
+        }
+    }
     if is_shallow {
         // The oldest commits of a shallow clone still name their parents.
-        let oldest = history.lines(&["rev-list", "--max-parents=0", "--format=raw", "HEAD", "--"]);
+        let oldest =
+            history.lines(&["rev-list", "--max-parents=0", "--format=raw", "HEAD", "--"])?;
         let parents = oldest.iter().filter_map(|it| it.strip_prefix("parent "));
         found.extend(parents.map(str::to_owned));
-    } else {
-        // A clone may borrow its objects from a cache that holds unrelated repositories too.
-        found.retain(|commit| !history.lines(&["merge-base", commit, "HEAD"]).is_empty());
     }
     found.retain(|commit| wanted.contains(commit.as_str()));
-    SharedCommits {
+    Ok(SharedCommits {
         commits: found,
         is_shallow,
-    }
+    })
 }
 
 /// Returns whether Git shows that the checkouts that contain two canonical directories have no
@@ -95,8 +108,10 @@ pub fn shared_commits(
 pub fn are_unrelated(environment: &Environment, first: &Path, second: &Path) -> bool {
     let first_commits = |directory: &Path| {
         let history = History::of(environment, directory)?;
-        let commits = history.lines(&["rev-list", "--max-parents=0", "HEAD", "--"]);
-        (history.is_shallow() == Some(false) && !commits.is_empty()).then_some(commits)
+        let commits = history
+            .lines(&["rev-list", "--max-parents=0", "HEAD", "--"])
+            .ok()?;
+        (!history.is_shallow().ok()? && !commits.is_empty()).then_some(commits)
     };
     let both = first_commits(first).zip(first_commits(second));
     both.is_some_and(|(first, second)| first.is_disjoint(&second))
@@ -120,23 +135,42 @@ impl<'a> History<'a> {
         })
     }
 
-    fn run(&self, arguments: &[&str]) -> Option<Output> {
+    fn run(&self, arguments: &[&str]) -> io::Result<Output> {
         let mut command = git(self.environment, self.repository);
         // A partial clone would otherwise ask its remote for a missing commit.
         command.env("GIT_NO_LAZY_FETCH", "1").args(arguments);
-        self.environment.ask_git(command).ok()
+        self.environment.ask_git(command)
     }
 
-    /// Returns the lines that Git prints, or none if Git fails.
-    fn lines(&self, arguments: &[&str]) -> BTreeSet<String> {
-        let output = self.run(arguments).filter(|it| it.status.success());
-        let bytes = output.map(|it| it.stdout).unwrap_or_default();
-        let text = String::from_utf8_lossy(&bytes);
-        text.lines().map(str::to_owned).collect()
+    /// Returns the answer to a question, for which Git exits with 1 to say no.
+    fn confirms(&self, arguments: &[&str]) -> io::Result<bool> {
+        let output = self.run(arguments)?;
+        match output.status.code() {
+            Some(0) => Ok(true),
+            Some(1) => Ok(false),
+            _ => Err(failure(&output)),
+        }
     }
 
-    fn is_shallow(&self) -> Option<bool> {
-        let lines = self.lines(&["rev-parse", "--is-shallow-repository"]);
-        lines.first()?.parse().ok()
+    /// Returns the lines that Git prints.
+    fn lines(&self, arguments: &[&str]) -> io::Result<BTreeSet<String>> {
+        let output = self.run(arguments)?;
+        if !output.status.success() {
+            return Err(failure(&output));
+        }
+        let text = String::from_utf8_lossy(&output.stdout);
+        Ok(text.lines().map(str::to_owned).collect())
     }
+
+    fn is_shallow(&self) -> io::Result<bool> {
+        let lines = self.lines(&["rev-parse", "--is-shallow-repository"])?;
+        let answer = lines.first().map_or("", String::as_str);
+        answer.parse().map_err(io::Error::other)
+    }
+}
+
+fn failure(output: &Output) -> io::Error {
+    let text = String::from_utf8_lossy(&output.stderr);
+    let line = text.lines().next();
+    io::Error::other(line.map_or_else(|| output.status.to_string(), str::to_owned))
 }

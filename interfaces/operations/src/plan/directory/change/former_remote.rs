@@ -19,10 +19,8 @@ impl Change {
         client: &dyn Cluster,
     ) -> Outcome {
         let header = &self.request.header;
-        let has_commit = header.note.as_ref().is_some_and(|it| !it.commit.is_empty());
         // A checkout that has applied the stack itself has a record, and a refusal of its own.
         if self.stack_exists
-            || !has_commit
             || self.choice.name().is_some()
             || self.recorded_stack().is_some()
             || !self.identity.depends_on_remote()
@@ -31,6 +29,9 @@ impl Change {
         }
         let directory = self.origin.location.directory();
         let repository = Repository::of(directory).map_err(|it| Failure::new(it.to_string()))?;
+        if !repository.top.join(".git").exists() {
+            return Ok(());
+        }
         let path = directory.strip_prefix(&repository.top).ok();
         let workspace = header.configuration.as_ref().map(|it| &it.workspace);
         let query = v1::ListStacksRequest {
@@ -44,9 +45,8 @@ impl Change {
                 && Recorded::of(stack).is_some_and(|it| Some(&it.workspace) == workspace)
                 && repository.counterpart(stack).as_deref() == path
         });
-        let proved = former_remote::prove(ctx, directory, lookalikes.collect());
-        let conflict = proved.first().map(|it| former_remote::conflict(ctx, it));
-        self.conflicts.extend(conflict);
+        let conflicts = former_remote::conflicts(ctx, directory, lookalikes.collect());
+        self.conflicts.extend(conflicts.into_values().next());
         Ok(())
     }
 }
