@@ -1,6 +1,6 @@
 //! Parses endpoint lists and creates a lazily connected channel for each endpoint.
 
-use std::{net::IpAddr, time::Duration};
+use std::{io::ErrorKind, net::IpAddr, time::Duration};
 
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
@@ -157,9 +157,20 @@ async fn connect_to_trusted_user(
 ) -> Result<TokioIo<TcpStream>, Box<dyn std::error::Error + Send + Sync>> {
     let stream = TcpStream::connect(&address).await?;
     stream.set_nodelay(true)?;
-    match listener::untrusted_user(&stream).await? {
-        Some(user) => Err(EndpointError::UntrustedListener { address, user }.into()),
-        None => Ok(TokioIo::new(stream)),
+    match listener::untrusted_user(&stream).await {
+        Ok(None) => Ok(TokioIo::new(stream)),
+        Ok(Some(user)) => Err(EndpointError::UntrustedListener { address, user }.into()),
+        Err(error)
+            if matches!(
+                error.kind(),
+                ErrorKind::NotFound | ErrorKind::PermissionDenied
+            ) =>
+        {
+            let why = error.to_string();
+            Err(EndpointError::Tls { address, why }.into())
+        }
+        // Another failure, such as a lack of descriptors, may pass, so the call is retried.
+        Err(error) => Err(error.into()),
     }
 }
 

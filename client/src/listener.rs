@@ -2,12 +2,14 @@
 //!
 //! Any local user can bind the port of a member that is down, and would then receive the token. The
 //! kernel's socket tables tell who owns the other end of a connection. Only Linux has these tables,
-//! and only a known owner is a reason to refuse.
+//! so other systems go unchecked.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt as _;
 use std::{env, fs, io};
 
+use anneal_socket_table::{Socket, State, canonical};
+use nix::unistd::User;
 use tokio::net::TcpStream;
 
 /// Names further trusted users, by name or id, separated by commas.
@@ -15,28 +17,34 @@ const MEMBER_USER_VARIABLE: &str = "ANNEAL_MEMBER_USER";
 /// Belongs to the user of the packaged service. Only root can create it.
 const SERVICE_DIRECTORY: &str = "/var/lib/anneal";
 const ROOT: u32 = 0;
-/// `TCP_LISTEN`, as the socket tables print it.
-const LISTENING: &str = "0A";
 
-/// Returns the user at the other end of `stream`, unless that user is trusted or unknown.
+/// Returns the user at the other end of `stream`, unless that user is trusted or unknown. Fails if
+/// the tables cannot be read.
 pub(crate) async fn untrusted_user(stream: &TcpStream) -> io::Result<Option<u32>> {
+    if !cfg!(target_os = "linux") {
+        return Ok(None);
+    }
     let client = stream.local_addr()?;
     let server = stream.peer_addr()?;
-    let search = move || {
-        let read = |path| fs::read_to_string(path).unwrap_or_default();
-        let tables = read("/proc/net/tcp") + &read("/proc/net/tcp6");
-        let mut owners = owners(&tables, server, client).into_iter();
-        owners.find(|user| !is_trusted(*user))
+    let search = move || -> io::Result<Option<u32>> {
+        let sockets = anneal_socket_table::read().map_err(|error| {
+            let message = format!(
+                "the token was not sent, because the port has no TLS and /proc/net, which names \
+                 its owner, cannot be read: {error}; mount /proc, or use TLS"
+            );
+            io::Error::new(error.kind(), message)
+        })?;
+        let mut owners = owners(&sockets, server, client).into_iter();
+        Ok(owners.find(|user| !is_trusted(*user)))
     };
-    Ok(tokio::task::spawn_blocking(search).await?)
+    tokio::task::spawn_blocking(search).await?
 }
 
 fn is_trusted(user: u32) -> bool {
     let is_named = || {
         let named = env::var(MEMBER_USER_VARIABLE).unwrap_or_default();
-        let accounts = fs::read_to_string("/etc/passwd").unwrap_or_default();
         let mut names = named.split(',');
-        names.any(|name| user_id(name.trim(), &accounts) == Some(user))
+        names.any(|name| user_id(name.trim()) == Some(user))
     };
     user == ROOT
         || user == rustix::process::geteuid().as_raw()
@@ -44,39 +52,25 @@ fn is_trusted(user: u32) -> bool {
         || is_named()
 }
 
-/// Resolves a user id, or a name in the text of `/etc/passwd`.
-fn user_id(name: &str, accounts: &str) -> Option<u32> {
-    let listed = accounts.lines().find_map(|line| {
-        let mut fields = line.split(':');
-        (fields.next()? == name).then(|| fields.nth(1))?
-    });
-    listed.unwrap_or(name).parse().ok()
-}
-
-/// A row of a socket table.
-struct Socket {
-    local: SocketAddr,
-    remote: SocketAddr,
-    is_listening: bool,
-    /// Whether a process holds the socket. The kernel may report any other socket as root's.
-    is_held: bool,
-    user: u32,
+/// Resolves a user id, or the name of an account. A failed lookup trusts nobody.
+fn user_id(name: &str) -> Option<u32> {
+    let account = || Some(User::from_name(name).ok()??.uid.as_raw());
+    name.parse().ok().or_else(account)
 }
 
 /// Returns the users who can read what `client` sends to `server`.
 ///
 /// The result is empty if a rule of the firewall, which only root can set, leads the connection out
 /// of this network namespace, as some container runtimes do.
-fn owners(tables: &str, server: SocketAddr, client: SocketAddr) -> Vec<u32> {
+fn owners(sockets: &[Socket], server: SocketAddr, client: SocketAddr) -> Vec<u32> {
     let server = canonical(server);
-    let client = canonical(client);
     let mut listeners = Vec::new();
-    for socket in tables.lines().filter_map(parse_row) {
-        if socket.is_held && socket.local == server && socket.remote == client {
+    for socket in sockets {
+        if socket.connects(server, client) {
             return vec![socket.user];
         }
-        let ip = socket.local.ip();
-        if socket.is_listening
+        let ip = socket.local.ip().to_canonical();
+        if socket.state == State::Listening
             && socket.local.port() == server.port()
             && (ip == server.ip() || ip.is_unspecified())
         {
@@ -86,43 +80,6 @@ fn owners(tables: &str, server: SocketAddr, client: SocketAddr) -> Vec<u32> {
     // Nobody has accepted the connection yet. A table lists its listeners first, so a listener that
     // has accepted it and closed in the meantime would have been found above.
     listeners
-}
-
-/// The columns are: slot, local address, remote address, state, queues, timer, retransmits, user id,
-/// timeout and inode.
-fn parse_row(line: &str) -> Option<Socket> {
-    let columns = Vec::from_iter(line.split_ascii_whitespace());
-    let [_, local, remote, state, _, _, _, user, _, inode, ..] = columns[..] else {
-        return None;
-    };
-    Some(Socket {
-        local: parse_address(local)?,
-        remote: parse_address(remote)?,
-        is_listening: state == LISTENING,
-        is_held: inode != "0",
-        user: user.parse().ok()?,
-    })
-}
-
-/// Parses `IP:PORT` in hexadecimal, where each four bytes of `IP` are a native-endian integer.
-fn parse_address(text: &str) -> Option<SocketAddr> {
-    let (ip, port) = text.split_once(':')?;
-    let mut octets = Vec::new();
-    for start in (0..ip.len()).step_by(8) {
-        let word = u32::from_str_radix(ip.get(start..start + 8)?, 16).ok()?;
-        octets.extend(word.to_ne_bytes());
-    }
-    let ip = match <[u8; 4]>::try_from(&octets[..]) {
-        Ok(octets) => IpAddr::from(octets),
-        Err(_) => IpAddr::from(<[u8; 16]>::try_from(&octets[..]).ok()?),
-    };
-    let port = u16::from_str_radix(port, 16).ok()?;
-    Some(canonical(SocketAddr::new(ip, port)))
-}
-
-/// A dual-stack socket shows an IPv4 address in its IPv6 form.
-fn canonical(address: SocketAddr) -> SocketAddr {
-    SocketAddr::new(address.ip().to_canonical(), address.port())
 }
 
 #[cfg(test)]
@@ -168,20 +125,20 @@ mod tests {
             ),
             (vec!["sl local_address rem_address st".to_owned()], vec![]),
         ] {
-            assert_eq!(owners(&rows.concat(), server, client), expected, "{rows:?}");
+            let sockets = anneal_socket_table::parse(&rows.concat());
+            assert_eq!(owners(&sockets, server, client), expected, "{rows:?}");
         }
     }
 
     #[test]
     fn user_is_named_by_account_or_by_id() {
-        let accounts = "root:x:0:0::/root:/bin/sh\nanneal:x:7400:7400::/:/bin/false\n";
         for (name, expected) in [
-            ("anneal", Some(7400)),
+            ("root", Some(0)),
             ("61001", Some(61001)),
-            ("nobody", None),
+            ("no-such-account", None),
             ("", None),
         ] {
-            assert_eq!(user_id(name, accounts), expected, "{name}");
+            assert_eq!(user_id(name), expected, "{name}");
         }
     }
 }

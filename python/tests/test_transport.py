@@ -225,6 +225,18 @@ def test_token_is_not_sent_to_another_users_listener(monkeypatch: pytest.MonkeyP
         assert _native_stream.target_for_token(address.replace("127.0.0.1", "localhost")) == address
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has socket tables")
+def test_token_is_not_sent_if_the_socket_tables_are_unreadable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("anneal._transport._listener._TABLES", tmp_path)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        address = f"127.0.0.1:{listener.getsockname()[1]}"
+        with contextlib.closing(anneal.Cluster([address], token="anneal_a_b")) as cluster:
+            with pytest.raises(anneal.ClusterError, match="mount /proc"):
+                cluster.call(STATUS, api.MembersRequest())
+            with listener.accept()[0] as connection:
+                assert connection.recv(1) == b""
+
+
 def test_token_needs_tls_beyond_loopback() -> None:
     with pytest.raises(anneal.ClusterError, match="set ANNEAL_TLS_CA for member"):
         anneal.Cluster(["127.0.0.1:7400", "member.invalid:7400"], token="anneal_a_b")

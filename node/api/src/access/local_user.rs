@@ -4,10 +4,11 @@
 use std::{
     collections::BTreeMap,
     fs, io,
-    net::{IpAddr, SocketAddr, TcpListener, TcpStream},
+    net::{SocketAddr, TcpListener, TcpStream},
     sync::{LazyLock, Mutex, PoisonError},
 };
 
+use anneal_socket_table::State;
 use netlink_packet_core::{NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload};
 use netlink_packet_sock_diag::{
     SockDiagMessage,
@@ -19,7 +20,7 @@ use netlink_sys::{Socket, SocketAddr as KernelAddr};
 /// The protocol number of socket diagnostics, from `linux/netlink.h`.
 const NETLINK_SOCK_DIAG: i32 = 4;
 
-/// `TCP_ESTABLISHED`, which has the same value in `sock_diag` and in `/proc/net/tcp`.
+/// `TCP_ESTABLISHED`, as `sock_diag` reports it.
 const ESTABLISHED: u8 = 1;
 /// Wildcard cookie that matches any socket with the requested addresses.
 const ANY_COOKIE: [u8; 8] = [0xff; 8];
@@ -134,57 +135,9 @@ fn query_sock_diag(remote: SocketAddr, local: SocketAddr) -> io::Result<Option<u
 /// Looks up the socket's owner in `/proc/net/tcp` and `/proc/net/tcp6`. The cost grows with the
 /// number of connections on the machine.
 fn search_proc_tables(remote: SocketAddr, local: SocketAddr) -> io::Result<Option<u32>> {
-    let mut tables = fs::read_to_string("/proc/net/tcp")?;
-    // Ignore a read error, because `/proc/net/tcp6` does not exist if IPv6 is disabled.
-    tables.push_str(&fs::read_to_string("/proc/net/tcp6").unwrap_or_default());
-    Ok(find_socket_owner(&tables, remote, local))
-}
-
-/// Searches the text of the socket tables. The columns are: slot, local address, remote address,
-/// state, queues, timer, retransmits, user id, timeout, inode.
-fn find_socket_owner(tables: &str, remote: SocketAddr, local: SocketAddr) -> Option<u32> {
-    let [remote, local] = [remote, local].map(|address| {
-        [
-            format_proc_address(address),
-            format_mapped_proc_address(address),
-        ]
-    });
-    tables.lines().find_map(|line| {
-        let columns: Vec<&str> = line.split_ascii_whitespace().collect();
-        let [_, own, other, state, _, _, _, user, _, inode, ..] = columns[..] else {
-            return None;
-        };
-        let matches_addresses =
-            remote.iter().any(|it| it == own) && local.iter().any(|it| it == other);
-        let held = u8::from_str_radix(state, 16) == Ok(ESTABLISHED) && inode != "0";
-        (matches_addresses && held).then(|| user.parse().ok())?
-    })
-}
-
-/// Formats an address as `/proc/net/tcp` does: each group of four bytes is a native-endian integer
-/// in hexadecimal.
-fn format_proc_address(address: SocketAddr) -> String {
-    let octets = match address.ip() {
-        IpAddr::V4(ip) => ip.octets().to_vec(),
-        IpAddr::V6(ip) => ip.octets().to_vec(),
-    };
-    let words = octets.chunks(4).map(|four| {
-        let four = four
-            .try_into()
-            .expect("address length is a multiple of four bytes");
-        format!("{:08X}", u32::from_ne_bytes(four))
-    });
-    format!("{}:{:04X}", words.collect::<String>(), address.port())
-}
-
-/// Formats an IPv4 address as IPv4-mapped IPv6, or the reverse. The peer of a dual-stack socket can
-/// appear in either `/proc/net/tcp` or `/proc/net/tcp6`.
-fn format_mapped_proc_address(address: SocketAddr) -> String {
-    let ip = match address.ip() {
-        IpAddr::V4(ip) => IpAddr::V6(ip.to_ipv6_mapped()),
-        IpAddr::V6(ip) => ip.to_ipv4_mapped().map_or(IpAddr::V6(ip), IpAddr::V4),
-    };
-    format_proc_address(SocketAddr::new(ip, address.port()))
+    let mut sockets = anneal_socket_table::read()?.into_iter();
+    let peer = sockets.find(|it| it.state == State::Established && it.connects(remote, local));
+    Ok(peer.map(|it| it.user))
 }
 
 #[cfg(test)]

@@ -2,8 +2,9 @@
 //! not pass merely because another process responds on the same port.
 
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 
+use anneal_socket_table::{Socket, State};
 use serde::{Deserialize, Serialize};
 
 use super::record::ProcessRecord;
@@ -11,9 +12,6 @@ use anneal_provider_core::process_id::{
     INSTANCE_VARIABLE, ProcessId, RECORD_VARIABLE, inspect_process, record_name,
 };
 use anneal_provider_core::process_tree::descendants;
-
-/// The code of the `LISTEN` state in `/proc/net/tcp`.
-const TCP_LISTEN: &str = "0A";
 
 /// The owner of the socket that a health check connects to. The owner may be the process being
 /// checked, or an unrelated process that uses the port.
@@ -144,58 +142,20 @@ fn sockets_at(at: SocketAddr) -> Vec<u64> {
     if UdpSocket::bind((at.ip(), 0)).is_err() {
         return Vec::new();
     }
-    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(fs::read_to_string::<&str>);
-    let rows: Vec<SocketRow> = tables
-        .iter()
-        .flatten()
-        .flat_map(|table| table.lines().filter_map(parse_listening_row))
-        .filter(|row| row.address.port() == at.port())
-        .collect();
+    let mut rows = anneal_socket_table::read().unwrap_or_default();
+    rows.retain(|row| row.state == State::Listening && row.local.port() == at.port());
     // The kernel routes a connection to the socket with the most specific bind address.
-    let fits: [&dyn Fn(&SocketRow) -> bool; 3] = [
-        &|row| row.address.ip().to_canonical() == at.ip(),
-        &|row| row.address.ip().is_unspecified() && row.address.is_ipv4() == at.is_ipv4(),
-        &|row| row.address.ip().is_unspecified(),
+    let fits: [&dyn Fn(&Socket) -> bool; 3] = [
+        &|row| row.local.ip().to_canonical() == at.ip(),
+        &|row| row.local.ip().is_unspecified() && row.local.is_ipv4() == at.is_ipv4(),
+        &|row| row.local.ip().is_unspecified(),
     ];
     let found = fits.iter().map(|fits| {
         let rows = rows.iter().filter(|row| fits(row));
-        rows.map(|row| row.socket).collect::<Vec<u64>>()
+        rows.map(|row| row.inode).collect::<Vec<u64>>()
     });
     let mut found = found.filter(|sockets| !sockets.is_empty());
     found.next().unwrap_or_default()
-}
-
-struct SocketRow {
-    address: SocketAddr,
-    socket: u64,
-}
-
-/// Parses a line of `/proc/net/tcp` or `/proc/net/tcp6`. Returns `None` unless the socket is
-/// listening.
-fn parse_listening_row(line: &str) -> Option<SocketRow> {
-    let fields: Vec<&str> = line.split_whitespace().collect();
-    if *fields.get(3)? != TCP_LISTEN {
-        return None;
-    }
-    let (ip, port) = fields.get(1)?.split_once(':')?;
-    // Each 32-bit word of the address is printed in native byte order.
-    let word = |from: usize| {
-        let word = u32::from_str_radix(ip.get(from..from + 8)?, 16).ok()?;
-        Some(word.to_ne_bytes())
-    };
-    let ip = match ip.len() {
-        8 => IpAddr::from(Ipv4Addr::from(word(0)?)),
-        32 => {
-            let words = [word(0)?, word(8)?, word(16)?, word(24)?];
-            let bytes: [u8; 16] = words.concat().try_into().ok()?;
-            IpAddr::from(Ipv6Addr::from(bytes))
-        }
-        _ => return None,
-    };
-    Some(SocketRow {
-        address: SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?),
-        socket: fields.get(9)?.parse().ok()?,
-    })
 }
 
 #[cfg(test)]
@@ -264,18 +224,5 @@ mod tests {
             description.starts_with(&format!("process {} (", std::process::id())),
             "{description}"
         );
-    }
-
-    #[test]
-    fn truncated_line_is_rejected() {
-        let line = "   1: 0100007F:4829 00000000:0000 0A 00000000:00000000 00:00000000 00000000  1000        0 77 1";
-        let row = parse_listening_row(line).unwrap();
-        assert_eq!(
-            (row.address, row.socket),
-            ("127.0.0.1:18473".parse().unwrap(), 77)
-        );
-        for end in 0..line.find(" 77").unwrap() {
-            assert!(parse_listening_row(&line[..end]).is_none());
-        }
     }
 }

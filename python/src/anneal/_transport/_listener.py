@@ -1,7 +1,7 @@
 """Checks which Unix user would receive a token that is sent to a loopback address without TLS.
 
 Any local user can bind the port of a member that is down. The kernel's socket tables tell who owns the other end of a
-connection. Only Linux has these tables, and only a known owner is a reason to refuse.
+connection. Only Linux has these tables, so other systems go unchecked.
 """
 
 from __future__ import annotations
@@ -21,22 +21,29 @@ Address = tuple[ipaddress.IPv4Address | ipaddress.IPv6Address, int]
 
 # Belongs to the user of the packaged service. Only root can create it.
 _SERVICE_DIRECTORY = Path("/var/lib/anneal")
+_TABLES = Path("/proc/net")
 _LISTENING = "0A"
 
 
 class UntrustedListenerError(ConnectionError):
-    """The other end of a connection belongs to a user who must not receive the token."""
+    """The other end of a connection belongs to a user who must not receive the token, or cannot be checked."""
 
 
 def check_listener(connection: socket.socket, address: str) -> None:
     """Raise `UntrustedListenerError` if `connection` leads to a loopback address of an untrusted user."""
     server, client = canonical_address(*connection.getpeername()[:2]), canonical_address(*connection.getsockname()[:2])
-    if not server[0].is_loopback:
+    if not server[0].is_loopback or sys.platform != "linux":
         return
-    tables = ""
-    for name in ("tcp", "tcp6"):
-        with contextlib.suppress(OSError):
-            tables += Path("/proc/net", name).read_bytes().decode()
+    try:
+        tables = (_TABLES / "tcp").read_bytes().decode()
+        # This table is missing if IPv6 is disabled.
+        with contextlib.suppress(FileNotFoundError):
+            tables += (_TABLES / "tcp6").read_bytes().decode()
+    except (FileNotFoundError, PermissionError) as error:
+        raise UntrustedListenerError(
+            f"the token was not sent, because {address} has no TLS and /proc/net, which names its owner, cannot be "
+            f"read: {error}; mount /proc, or use TLS"
+        ) from error
     if untrusted := _owners(tables, server, client) - _trusted_users():
         user = min(untrusted)
         raise UntrustedListenerError(

@@ -22,6 +22,7 @@ const RULES: &[Rule] = &[
     ("anneal-x509", &[]),
     ("anneal-atomic-file", &[]),
     ("anneal-file-lock", &[]),
+    ("anneal-socket-table", &[]),
     (
         "anneal-plan-summary",
         &["anneal-mask", "anneal-message", "anneal-proto"],
@@ -128,6 +129,7 @@ const RULES: &[Rule] = &[
             "anneal-mask",
             "anneal-provider-core",
             "anneal-seal",
+            "anneal-socket-table",
         ],
     ),
     ("anneal-openstack", &["anneal-provider-core"]),
@@ -205,7 +207,7 @@ const RULES: &[Rule] = &[
             "anneal-tf-compile",
         ],
     ),
-    ("anneal-client", &["anneal-proto"]),
+    ("anneal-client", &["anneal-proto", "anneal-socket-table"]),
     (
         "anneal-heat-api",
         &[
@@ -373,6 +375,7 @@ const RULES: &[Rule] = &[
             "anneal-resource",
             "anneal-runtime",
             "anneal-seal",
+            "anneal-socket-table",
             "anneal-statemachine",
             "anneal-store",
             "anneal-telemetry",
