@@ -161,9 +161,6 @@ pub(super) fn decide(situation: Situation) -> Verdict {
     let (imports, stops) = (start.imports_backend(), publishing == Publishing::Stops);
     let (is_local, is_planned) = (backend == BackendKind::Local, stage != Stage::Plan);
     let starts_empty = start == StartMode::Empty;
-    // Release 0.2.0 had none of these commands, flags and stacks. Its commands must not need a
-    // remote backend.
-    let is_strict = is_compatible || imports || stops || matches!(basis, Imported | EmptyBackend);
     match (basis, content) {
         // Without a read, a `backend` block or a state file in the directory stops a new stack.
         (Absent, Unread) if starts_empty || start == StartMode::File => Proceed,
@@ -190,8 +187,10 @@ pub(super) fn decide(situation: Situation) -> Verdict {
         (_, Unread) if imports || stops => Read,
         (_, Unread) if backend == BackendKind::Unsupported => Proceed,
         (Untracked, Unread) if starts_empty => Proceed,
-        (_, Unread) if is_strict || is_local => Read,
-        (File | Untracked, Unread) => Proceed,
+        // Without a record of the backend, a read could only lead to a warning. That is no reason
+        // for Anneal's own commands to need the backend's credentials.
+        (Untracked, Unread) if !is_compatible && !is_local => Proceed,
+        (_, Unread) => Read,
 
         (_, Empty | Own) => Proceed,
         // The old backend may have been retired, or be out of this user's reach.

@@ -145,9 +145,8 @@ fn write_after_the_switch_stops_every_command() {
     let is_written = |case: Situation| is_clients_job(case) && case.content == Written;
     assert_rule(
         |case| match case.basis {
-            Imported => is_written(case),
+            Imported | File => is_written(case),
             EmptyBackend => is_written(case) && case.start != StartMode::Empty,
-            File => is_written(case) && (case.is_compatible || case.backend == BackendKind::Local),
             Absent | Untracked => false,
         },
         |case| is_refused(case) && case.refuses_later_write(),
@@ -195,21 +194,25 @@ fn existing_stack_outlives_its_backend_and_an_import_can_be_repeated() {
 }
 
 #[test]
-fn released_commands_read_no_remote_backend_and_keep_working() {
-    let is_released = |case: Situation| {
-        let has_new_flag = case.start.imports_backend() || case.publishing != Publishing::No;
-        !case.is_compatible && !has_new_flag && matches!(case.basis, Absent | File | Untracked)
+fn native_command_reads_no_remote_backend_without_a_record_of_it() {
+    let is_plain = |case: Situation| {
+        let has_flag = case.start.imports_backend() || case.publishing != Publishing::No;
+        !case.is_compatible && !has_flag
     };
     assert_rule(
-        |case| is_released(case) && case.backend != BackendKind::Local,
+        |case| {
+            is_plain(case)
+                && matches!(case.basis, Absent | Untracked)
+                && case.backend != BackendKind::Local
+        },
         |case| !reads(case) && !is_refused(case),
     );
     // A write to the imported state is a fact that stops any command.
     assert_rule(
         |case| match (case.basis, case.content) {
-            (Absent, _) => is_released(case) && case.stage == Stage::Plan,
-            (_, Claimed | Written) => false,
-            _ => is_released(case),
+            (Absent, _) => is_plain(case) && case.stage == Stage::Plan,
+            (Imported | EmptyBackend, _) | (_, Claimed | Written) => false,
+            (File | Untracked, _) => is_plain(case),
         },
         |case| !is_refused(case),
     );
