@@ -42,6 +42,10 @@ impl LocalState for CliContext {
         Embedded::exists_in(directory)
     }
 
+    fn is_served(&self, directory: &Path) -> bool {
+        Embedded::is_served(directory)
+    }
+
     async fn open(&self) -> Outcome<Box<dyn Session>> {
         Ok(Box::new(self.open_local_state().await?))
     }

@@ -26,6 +26,8 @@ use crate::place::{self, DIRECTORY};
 const VERSION_FILE: &str = "VERSION";
 /// File with a random id and the path of the state directory, which tell a copy from a move.
 const LOCATION_FILE: &str = "location";
+/// File in the state directory that holds the running member's address.
+const ADDRESS_FILE: &str = "address";
 /// Marks local state that only plans have opened.
 const UNUSED_FILE: &str = "unused";
 
@@ -59,6 +61,13 @@ impl Embedded {
     /// Returns `true` if local state exists, and was not merely created by a plan.
     pub(crate) fn is_used() -> bool {
         Self::exists() && !Self::directory().join(UNUSED_FILE).exists()
+    }
+
+    /// Returns `true` if a member runs, or was killed, in the state that a command in `directory`
+    /// would use.
+    pub(crate) fn is_served(directory: &Path) -> bool {
+        let state = directory.join(Self::directory());
+        state.join(ADDRESS_FILE).exists()
     }
 
     /// Returns `true` if `directory` has local state.

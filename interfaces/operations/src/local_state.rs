@@ -24,6 +24,10 @@ pub trait LocalState: Sync {
     /// Returns whether `directory` has local state of its own.
     fn exists_in(&self, directory: &Path) -> bool;
 
+    /// Returns whether a command may be running the member of the state that the `.tf` files in
+    /// `directory` select.
+    fn is_served(&self, directory: &Path) -> bool;
+
     /// Opens the local state for reading, even if a cluster is selected.
     async fn open(&self) -> Outcome<Box<dyn Session>>;
 

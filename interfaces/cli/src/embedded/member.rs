@@ -12,7 +12,7 @@ use anneal_node::telemetry::alarms::STATE_LOCK_LEFT;
 use anneal_tf_workdir::identity::{state_directory, state_directory_problem};
 
 use super::program::{self, ProgramLock};
-use super::{Purpose, UNUSED_FILE, VERSION_FILE};
+use super::{ADDRESS_FILE, Purpose, UNUSED_FILE, VERSION_FILE};
 use crate::duration::FOREVER;
 use crate::exit::{FAILURE, Failure, GAVE_UP, Outcome};
 use crate::interrupt::Interrupts;
@@ -24,8 +24,6 @@ use crate::{output, place, process};
 const BUSY_PAUSE: Duration = Duration::from_millis(100);
 /// Number of such attempts after which the command says why it waits.
 const ATTEMPTS_BEFORE_NOTE: u64 = 30;
-/// File in the state directory that holds the running member's address.
-const ADDRESS_FILE: &str = "address";
 /// Marker file in the state directory, created by a long-running command such as `anneal ui`. The
 /// file tells other commands that they may use that process's member to execute their changes.
 const SHARED_FILE: &str = "shared";

@@ -1,5 +1,5 @@
 //! Refuses a run that would get other variables or home files than its caller has, unless somebody
-//! has chosen so.
+//! has chosen so. That also happens to local state, while another command runs its member.
 //!
 //! The check precedes the plan, because a plan already calls providers and runs programs.
 
@@ -33,14 +33,26 @@ pub(crate) fn check(
         given,
         own_variable: |name| std::env::var_os(name),
     };
-    let swapped = Vec::from_iter(inputs.into_iter().filter(|it| machine.swaps(it)));
+    let is_local = !settings.local_directory.is_empty();
+    let swapped = Vec::from_iter(inputs.into_iter().filter(|input| {
+        if is_local {
+            machine.swaps_locally(input)
+        } else {
+            machine.swaps(input)
+        }
+    }));
     if swapped.is_empty() {
-        return Ok(());
+        Ok(())
+    } else if is_local {
+        Err(SubmitError::Argument(local_refusal(&swapped)))
+    } else {
+        Err(SubmitError::Argument(refusal(&swapped)))
     }
-    Err(SubmitError::Argument(refusal(&swapped)))
 }
 
 /// Returns the inputs that the caller has and that this kind of run uses, apart from the `answers`.
+/// Nobody has set up the member of local state for others, so an input that the caller lacks counts
+/// there too.
 fn unanswered<'a>(settings: &'a v1::Configuration, answers: &[String]) -> Vec<&'a CallerInput> {
     let edits = &settings.state_edits;
     let imports = edits.iter().any(|it| it.kind() == state_edit::Kind::Import);
@@ -52,8 +64,9 @@ fn unanswered<'a>(settings: &'a v1::Configuration, answers: &[String]) -> Vec<&'
         return Vec::new();
     }
     let runs_provisioners = !(imports || settings.refresh_only || settings.generates_config);
+    let is_local = !settings.local_directory.is_empty();
     let inputs = settings.caller_inputs.iter().filter(|input| {
-        !input.digest.is_empty()
+        (!input.digest.is_empty() || (is_local && !input.is_set))
             && (runs_provisioners || !input.is_for_provisioner)
             && !answers.iter().any(|name| name == input.answer_name())
     });
@@ -75,6 +88,20 @@ impl Machine {
             self.swaps_variable(input)
         } else {
             self.swaps_path(input)
+        }
+    }
+
+    /// With local state, the run has the caller's files, and only its variables can differ.
+    fn swaps_locally(&self, input: &CallerInput) -> bool {
+        if input.kind() != Kind::Variable
+            || self.given.contains_key(&input.name)
+            || !self.files.sandbox().inherits_environment()
+        {
+            return false;
+        }
+        match (self.own_variable)(&input.name).filter(|value| !value.is_empty()) {
+            Some(value) => variable_digest(&input.name, &value)[..] != input.digest[..],
+            None => !input.digest.is_empty(),
         }
     }
 
@@ -130,6 +157,16 @@ impl Machine {
         let is_credential = |name: &String| matches(pattern, name) && !name.contains("REGION");
         !pattern.is_empty() && (is_issued || sandbox.secrets().keys().any(is_credential))
     }
+}
+
+fn local_refusal(inputs: &[&CallerInput]) -> String {
+    let names = BTreeSet::from_iter(inputs.iter().map(|it| it.name.as_str()));
+    format!(
+        "the configuration uses {}, but the local state is open in another command, such as \
+         `anneal ui`, whose environment differs from yours; nothing was changed\n  stop that \
+         command, or start it again from this shell",
+        Vec::from_iter(names).join(", ")
+    )
 }
 
 fn refusal(inputs: &[&CallerInput]) -> String {
@@ -261,6 +298,33 @@ mod tests {
         let passing = with_credentials(Path::new("/home"), false);
         assert!(!passing.swaps(&variable("AWS_ACCESS_KEY_ID", "passed")));
         assert!(passing.swaps(&variable("AWS_REGION", "north")));
+    }
+
+    #[test]
+    fn member_of_local_state_must_have_exactly_the_variables_of_its_caller() {
+        let unset = |name: &str| CallerInput {
+            name: name.to_owned(),
+            kind: Kind::Variable.into(),
+            ..CallerInput::default()
+        };
+        let plain = machine(Sandbox::default());
+        for (input, expected) in [
+            (variable("AWS_REGION", "north"), false),
+            (variable("AWS_REGION", "south"), true),
+            (variable("RELEASE", "old"), true),
+            (unset("AWS_REGION"), true),
+            (unset("RELEASE"), false),
+        ] {
+            assert_eq!(plain.swaps_locally(&input), expected, "{input:?}");
+        }
+
+        let mut settings = v1::Configuration {
+            caller_inputs: vec![unset("AWS_REGION")],
+            ..Default::default()
+        };
+        assert!(unanswered(&settings, &[]).is_empty());
+        settings.local_directory = "/app".to_owned();
+        assert_eq!(unanswered(&settings, &[]).len(), 1);
     }
 
     #[test]

@@ -19,6 +19,10 @@ const CHAIN: &str = "  a:
 const FILE: &str =
     "  page: { type: Anneal::File, properties: { path: HOME/page, content: one } }\n";
 
+const PROVISIONER: &str = r#"resource "terraform_data" "a" {
+  provisioner "local-exec" { command = "echo $RELEASE" }
+}"#;
+
 /// Presses Ctrl-C while the first command of [`CHAIN`] runs, and waits for `process` to exit.
 fn interrupt_during_first_action(project: &Project, process: &mut Daemon) {
     wait_for_path(&project.path("begun"));
@@ -100,6 +104,14 @@ fn up_and_delete_work_while_the_ui_is_running() {
     );
     project.run("stack delete app --wait", 0);
     assert!(!project.path("page").exists());
+
+    project.write("main.tf", PROVISIONER);
+    let mut plan = project.command("plan .");
+    let output = plan.env("RELEASE", "mine").output().expect("a process");
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert_says(&error, &["uses RELEASE", "stop that command"], &[]);
+    project.run("plan .", 0);
+    fs::remove_file(project.path("main.tf")).expect("a file");
 
     // Killing `anneal ui` leaves its `shared` file behind. That file allows other commands to run
     // changes on the embedded member. `up` does not share its member, so a concurrent deletion

@@ -113,6 +113,7 @@ impl Change {
         private_files.extend(state_file.map(|path| ctx.absolute(path)).transpose()?);
         let options = RequestOptions {
             is_upload: ctx.has_endpoints(),
+            has_other_member: !ctx.has_endpoints() && ctx.local_state.is_served(directory),
             is_destroy: args.destroy,
             targets: &targets,
             replace: &args.replace,

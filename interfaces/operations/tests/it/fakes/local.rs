@@ -38,6 +38,10 @@ impl LocalState for FakeLocalState {
         self.exists()
     }
 
+    fn is_served(&self, _: &Path) -> bool {
+        false
+    }
+
     async fn open(&self) -> Outcome<Box<dyn Session>> {
         if !self.exists() {
             return Err(Failure::new("the test has no local state"));

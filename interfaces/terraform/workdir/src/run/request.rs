@@ -29,6 +29,8 @@ use crate::usage::Usage;
 pub struct RequestOptions<'a> {
     /// Whether the files are uploaded, instead of being read in place by a member on this machine.
     pub is_upload: bool,
+    /// Whether another command, which has its own environment, runs the member of the local state.
+    pub has_other_member: bool,
     pub is_destroy: bool,
     /// The arguments of `-target`.
     pub targets: &'a [String],
@@ -91,13 +93,14 @@ pub(super) fn prepare(
             || encryption::encrypts_state(environment),
         ..Default::default()
     };
+    let cwd = Path::new(&session.cwd);
+    let limits = &session.invocation.limits;
     let mut files = Vec::new();
     if let Some(listing) = listing {
         let inputs = InputFiles {
             variable_files: session.variable_files(),
             private_files: options.private_files.clone(),
         };
-        let (cwd, limits) = (Path::new(&session.cwd), &session.invocation.limits);
         files = layout.read(
             &loaded,
             cwd,
@@ -107,6 +110,11 @@ pub(super) fn prepare(
             diagnostics,
         )?;
         listing.describe_upload(&mut configuration, &files);
+    } else {
+        configuration.local_directory = top.display().to_string();
+        configuration.cwd.clone_from(&session.cwd);
+    }
+    if options.is_upload || options.has_other_member {
         let upload = caller_inputs::Upload {
             loaded: &loaded,
             layout: &layout,
@@ -115,9 +123,6 @@ pub(super) fn prepare(
             files: &files,
         };
         configuration.caller_inputs = caller_inputs::list(environment, &upload, limits);
-    } else {
-        configuration.local_directory = top.display().to_string();
-        configuration.cwd.clone_from(&session.cwd);
     }
     Ok(Prepared {
         configuration,

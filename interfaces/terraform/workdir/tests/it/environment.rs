@@ -47,6 +47,7 @@ pub(crate) fn invocation(environment: Environment, directory: &str, files: &[&st
 pub(crate) fn prepare(invocation: &Invocation, is_upload: bool) -> Reported<Prepared> {
     let options = RequestOptions {
         is_upload,
+        has_other_member: false,
         is_destroy: false,
         targets: &[],
         replace: &[],
