@@ -5,6 +5,7 @@ mod expressions;
 mod providers;
 mod shell;
 
+use std::ffi::OsStr;
 use std::path::Path;
 
 use anneal_budget::{Budget, Limits};
@@ -68,6 +69,30 @@ pub fn describe(environment: &Environment, inputs: &mut [CallerInput]) {
         input.is_set |= digest.is_some();
         input.digest = digest.map(Vec::from).unwrap_or_default().into();
     }
+}
+
+/// Adds the files that the `variables` name, for those variables that are among the `inputs`. A run
+/// that gets such a variable without its file would read the member's file, or none.
+pub fn add_named_files(
+    environment: &Environment,
+    variables: &[String],
+    inputs: &mut Vec<CallerInput>,
+) {
+    let mut files = Vec::new();
+    for input in inputs.iter().filter(|it| variables.contains(&it.name)) {
+        if let Some(path) = environment.setting(&input.name).and_then(OsStr::to_str)
+            && !inputs.iter().any(|it| it.name == path)
+        {
+            files.push(CallerInput {
+                name: path.to_owned(),
+                kind: Kind::Path.into(),
+                is_for_provisioner: input.is_for_provisioner,
+                ..CallerInput::default()
+            });
+        }
+    }
+    describe(environment, &mut files);
+    inputs.append(&mut files);
 }
 
 fn home(environment: &Environment) -> Option<&Path> {

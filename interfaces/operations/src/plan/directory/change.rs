@@ -11,6 +11,7 @@ use std::time::SystemTime;
 use anneal_client::conflict::Conflict;
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, StackName, Text, v1};
 use anneal_report::exit::{Failure, Outcome};
+use anneal_tf_workdir::caller_inputs;
 use anneal_tf_workdir::identity::{
     Choice, INCOMPLETE_BACKEND, Related, StackIdentity, conflicting_workspace, is_link_tag,
     state_directory,
@@ -107,6 +108,7 @@ impl Change {
         let state = state_file.map(|path| read_document(ctx, path, limits));
         let targets = flags.read_targets(ctx.environment)?;
         let (passed, started) = (flags.credentials.collect(ctx)?, SystemTime::now());
+        let dangling = passed.as_ref().map(|it| it.dangling.clone());
         let (credentials, paths) = passed.map(|it| (it.credentials, it.paths)).unzip();
         let mut private_files = paths.unwrap_or_default();
         private_files.extend_from_slice(&flags.credentials.withheld_files);
@@ -125,11 +127,13 @@ impl Change {
         let mode = args.state.publish_state;
         let publishing =
             mode.map(|mode| publishing::request(ctx.environment, &prepared.state_location, mode));
-        let source = v1::Configuration {
+        let mut source = v1::Configuration {
             accept_changes: args.state.accept_changes,
             publishing: publishing.transpose().map_err(Failure::new)?,
             ..prepared.configuration
         };
+        let dangling = dangling.unwrap_or_default();
+        caller_inputs::add_named_files(ctx.environment, &dangling, &mut source.caller_inputs);
         let settings = run_settings(ctx, args, flags, credentials.as_ref(), source)?;
         configuration::enter(ctx, directory)?;
         if flags.move_identity && !ctx.has_state() {

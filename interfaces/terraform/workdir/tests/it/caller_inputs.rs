@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 
+use anneal_proto::v1::{CallerInput, caller_input::Kind};
+use anneal_tf_workdir::caller_inputs::add_named_files;
+
 use crate::environment::{environment, invocation, prepare, value};
 
 const FILES: [(&str, &str); 7] = [
@@ -159,4 +162,27 @@ fn settings_of_a_provider_are_listed_unless_its_block_replaces_them() {
     let key = [("AWS_ACCESS_KEY_ID", "a")];
     assert_eq!(inputs(implicit, &key, true), "AWS_ACCESS_KEY_ID");
     assert_eq!(inputs(implicit, &key, false), "");
+}
+
+#[test]
+fn file_of_a_passed_variable_is_listed_only_if_the_variable_is_used() {
+    let top = tempfile::tempdir().unwrap();
+    let [used, unused] = ["used", "unused"].map(|name| {
+        let path = top.path().join(name);
+        fs::write(&path, name).unwrap();
+        path.display().to_string()
+    });
+    let environment = environment(top.path(), &[("USED", &*used), ("UNUSED", &*unused)]);
+    let mut inputs = vec![CallerInput {
+        name: "USED".to_owned(),
+        kind: Kind::Variable.into(),
+        ..CallerInput::default()
+    }];
+    let passed = ["USED", "UNUSED"].map(str::to_owned);
+    add_named_files(&environment, &passed, &mut inputs);
+    let [_, file] = &inputs[..] else {
+        panic!("{inputs:?}");
+    };
+    assert_eq!(file.name, used);
+    assert!(file.is_set && !file.digest.is_empty());
 }
