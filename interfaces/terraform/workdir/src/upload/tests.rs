@@ -348,3 +348,19 @@ fn files_past_the_limit_are_dropped_with_a_warning_unless_a_module_needs_them() 
         .unwrap();
     assert!(error.summary.contains("larger than 256 MiB"), "{error}");
 }
+
+#[test]
+fn named_directory_past_the_limit_fails_unless_it_contains_the_root() {
+    let main =
+        |path: &str| format!(r#"data "external" "a" {{ program = ["sh", "-c", "ls {path}"] }}"#);
+    let files = "site/index site/huge";
+    let error = Upload::try_of(&main("../../site"), "", files)
+        .err()
+        .unwrap();
+    assert!(error.summary.contains("names ./site"), "{error}");
+
+    let upload = Upload::of(&main("../.."), "", files);
+    assert!(upload.warnings.contains("the repository is over the limit"));
+    let upload = Upload::of(&main("../../site"), "", "site/index huge");
+    assert_eq!(upload.names, ["site/index"]);
+}
