@@ -289,7 +289,12 @@ impl<'a> SourceStacks<'a> {
         {
             // `try`, `lookup` and loops would take a withheld output for one that does not exist.
             // A destroy deploys no value.
-            let usage = self.analyze(request, Usage::through_locals);
+            let block = request.address.config_resource();
+            let usage = self
+                .config
+                .module(&block.module)
+                .map(|node| Usage::through_modules(self.config, node, &block.resource.name));
+            let usage = usage.unwrap_or_default();
             for name in source.outputs().keys() {
                 if usage.needs(name) && !self.configuration.destroy {
                     source.use_output(name)?;

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use anneal_tf_modules::Module;
+use anneal_tf_modules::{Config, Module, ModuleNode};
 use anneal_tf_syntax::{Body, Expr, ExprKind, Ident, StepKind, Traversal, parse_file};
+use anneal_tf_value::Type;
 
 const TYPE: &str = "terraform_remote_state";
 
@@ -23,18 +24,33 @@ pub(super) struct Usage {
     pub(super) needs_all: bool,
 }
 
+/// How a module gets the `outputs` object.
+#[derive(Clone, Copy)]
+enum Source<'a> {
+    /// From the data source of this name.
+    Data(&'a str),
+    /// From its caller, as the variable of this name.
+    Variable(&'a str),
+}
+
 /// The expressions that stand for a data source's outputs.
 struct Subject<'a> {
-    /// The name of the data source.
-    name: &'a str,
+    source: Source<'a>,
     /// The locals whose value is exactly the `outputs` object.
     aliases: BTreeSet<&'a str>,
 }
 
-impl Subject<'_> {
+impl<'a> Subject<'a> {
+    fn with_aliases(module: &'a Module, source: Source<'a>) -> Self {
+        let locals = module.locals.values();
+        let aliases = locals.filter(|it| is_outputs(&it.expr, source));
+        let aliases = aliases.map(|it| &*it.name).collect();
+        Self { source, aliases }
+    }
+
     /// Returns whether `expr` is exactly the `outputs` object, or one of its aliases.
     fn is(&self, expr: &Expr) -> bool {
-        is_outputs(expr, self.name)
+        is_outputs(expr, self.source)
             || matches!(expr.kind(), ExprKind::Traversal(it)
                 if it.root.as_str() == "local"
                     && it.steps.len() == 1
@@ -45,23 +61,53 @@ impl Subject<'_> {
 impl Usage {
     /// Analyzes the references to the data source `name`.
     pub(super) fn of(module: &Module, name: &str) -> Self {
+        let source = Source::Data(name);
         let aliases = BTreeSet::new();
-        Self::of_subject(module, &Subject { name, aliases })
+        Self::of_subject(module, &Subject { source, aliases })
     }
 
     /// Like [`Self::of`], but a local that only renames `outputs` counts by its own uses.
     pub(super) fn through_locals(module: &Module, name: &str) -> Self {
-        let locals = module.locals.values();
-        let aliases = locals.filter(|it| is_outputs(&it.expr, name));
-        let aliases = aliases.map(|it| &*it.name).collect();
-        Self::of_subject(module, &Subject { name, aliases })
+        Self::of_subject(module, &Subject::with_aliases(module, Source::Data(name)))
+    }
+
+    /// Like [`Self::through_locals`], and adds the uses in the modules that are given `outputs`.
+    pub(super) fn through_modules(config: &Config, node: &ModuleNode, name: &str) -> Self {
+        Self::follow(config, node, Source::Data(name))
+    }
+
+    fn follow(config: &Config, node: &ModuleNode, source: Source<'_>) -> Self {
+        let subject = Subject::with_aliases(&node.module, source);
+        let mut usage = Self::of_subject(&node.module, &subject);
+        for (call, child) in config.children(node) {
+            for (name, _) in call.arguments.iter().filter(|(_, it)| subject.is(&it.expr)) {
+                let mut inner = Self::follow(config, child, Source::Variable(name));
+                let variable = child.module.variables.get(name);
+                // The conversion to an object type drops the other outputs.
+                if inner.needs_all
+                    && let Some(constraint) = variable.and_then(|it| it.constraint.as_ref())
+                    && let Type::Object(attributes) = constraint.ty()
+                {
+                    inner.needs_all = false;
+                    inner
+                        .looked_up
+                        .extend(attributes.keys().map(ToString::to_string));
+                }
+                usage.merge(inner);
+            }
+        }
+        usage
     }
 
     fn of_subject(module: &Module, subject: &Subject<'_>) -> Self {
         let mut usage = Self::default();
+        let word = match subject.source {
+            Source::Data(_) => TYPE,
+            Source::Variable(name) => name,
+        };
         for source in &module.sources {
             let text = source.text();
-            if text.contains(TYPE) || subject.aliases.iter().any(|alias| text.contains(alias)) {
+            if text.contains(word) || subject.aliases.iter().any(|alias| text.contains(alias)) {
                 usage.add_body(&parse_file(source).0, subject, false, "");
             }
         }
@@ -91,12 +137,15 @@ impl Usage {
             self.needs_all |= !is_passed_on && subject.is(&attribute.expr);
             attribute.expr.walk(&mut |expr| self.add_use(expr, subject));
             for traversal in attribute.expr.traversals() {
-                match traversal.root.as_str() {
-                    "local" if traversal.attr(0).is_some_and(is_alias) => {
+                match (traversal.root.as_str(), subject.source) {
+                    ("local", _) if traversal.attr(0).is_some_and(is_alias) => {
                         self.add(traversal, Some(0));
                     }
-                    root if is_data_source(traversal, subject.name)
-                        || (root == "self" && is_inside) =>
+                    ("var", Source::Variable(variable)) if traversal.attr(0) == Some(variable) => {
+                        self.add(traversal, Some(0));
+                    }
+                    (root, Source::Data(data))
+                        if is_data_source(traversal, data) || (root == "self" && is_inside) =>
                     {
                         self.add(traversal, outputs_step(traversal));
                     }
@@ -105,8 +154,10 @@ impl Usage {
             }
         }
         for block in &content.blocks {
-            let labels = block.labels.iter().map(Ident::as_str);
-            let is_own = labels.eq([TYPE, subject.name]);
+            let is_own = match subject.source {
+                Source::Data(name) => block.labels.iter().map(Ident::as_str).eq([TYPE, name]),
+                Source::Variable(_) => false,
+            };
             self.add_body(
                 &block.body,
                 subject,
@@ -165,7 +216,56 @@ fn outputs_step(traversal: &Traversal) -> Option<usize> {
         .find(|at| traversal.attr(*at) == Some("outputs"))
 }
 
-fn is_outputs(expr: &Expr, name: &str) -> bool {
-    matches!(expr.kind(), ExprKind::Traversal(it)
-        if is_data_source(it, name) && outputs_step(it) == Some(it.steps.len() - 1))
+fn is_outputs(expr: &Expr, source: Source<'_>) -> bool {
+    let ExprKind::Traversal(it) = expr.kind() else {
+        return false;
+    };
+    match source {
+        Source::Data(name) => {
+            is_data_source(it, name) && outputs_step(it) == Some(it.steps.len() - 1)
+        }
+        Source::Variable(name) => {
+            it.root.as_str() == "var" && it.steps.len() == 1 && it.attr(0) == Some(name)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use anneal_tf_functions::NoHost;
+    use anneal_tf_modules::MemoryLoader;
+
+    use super::*;
+
+    const MAIN: &str = r#"
+        data "terraform_remote_state" "net" { backend = "anneal" }
+        module "child" {
+          source = "./child"
+          net    = data.terraform_remote_state.net.outputs
+        }"#;
+
+    #[test]
+    fn module_that_gets_the_whole_map_needs_only_what_it_uses() {
+        let with_password = "object({ cidr = string, password = optional(string) })";
+        for (ty, input, expected) in [
+            ("any", "var.net.cidr", false),
+            ("any", "local.net.cidr", false),
+            ("any", "try(var.net.password, 0)", true),
+            ("any", "lookup(local.net, \"password\", 0)", true),
+            ("any", "jsonencode(var.net)", true),
+            ("object({ cidr = string })", "jsonencode(var.net)", false),
+            (with_password, "jsonencode(var.net)", true),
+        ] {
+            let child = format!(
+                "variable \"net\" {{ type = {ty} }}\nlocals {{ net = var.net }}\n\
+                 resource \"terraform_data\" \"a\" {{ input = {input} }}"
+            );
+            let mut loader = MemoryLoader::new([("main.tf", MAIN), ("child/main.tf", &*child)]);
+            let mut errors = Vec::new();
+            let loaded = anneal_tf_modules::load(&mut loader, &[], &NoHost, "default", &mut errors);
+            let config = &loaded.unwrap_or_else(|| panic!("{errors:?}")).config;
+            let usage = Usage::through_modules(config, config.root(), "net");
+            assert_eq!(usage.needs("password"), expected, "{ty} {input}");
+        }
+    }
 }
