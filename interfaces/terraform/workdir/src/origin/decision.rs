@@ -144,7 +144,7 @@ impl Stage {
 
 /// The first matching row applies. A situation that no row permits is refused.
 pub(super) fn decide(situation: Situation) -> Verdict {
-    use Basis::{Absent, EmptyBackend, File, Imported, Untracked};
+    use Basis::{Absent, EmptyBackend, File, Untracked};
     use Content::{Claimed, Empty, Own, Unmanaged, Unread, Unreadable, Written};
     use Verdict::{Import, Proceed, Read, Refuse, StartEmpty, Warn};
 
