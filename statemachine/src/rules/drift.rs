@@ -9,7 +9,8 @@ use crate::message::Message;
 use crate::permit::GrantUpdate;
 use crate::row::{Hold, ObservedState, ReportedDrift, StackRow};
 use crate::rules::repair_limit::{
-    hold_of_unchosen_recreation, is_recreation_protected, is_recreation_unchosen,
+    hold_for_directory, hold_of_unchosen_recreation, is_recreation_protected,
+    is_recreation_unchosen,
 };
 use crate::rules::stalled_repair::is_repair_stalled;
 use crate::state::State;
@@ -92,6 +93,7 @@ impl ApplyContext<'_> {
             None
         } else {
             self.check_edited_file(item)
+                .or_else(|| hold_for_directory(self.state, id, drift))
                 .or_else(|| hold_of_unchosen_recreation(self.state, id, drift))
                 .or_else(|| self.check_brakes(id, drift))
         };

@@ -169,6 +169,37 @@ pub(crate) fn hold_of_unchosen_recreation(
     must_hold.then_some(Hold::Missing)
 }
 
+/// Returns the managed directories on which the instance depends, if the instance is a file.
+pub(crate) fn directories_of(state: &State, id: InstanceId) -> impl Iterator<Item = InstanceId> {
+    let is_file = &**state.type_name_of(id) == "Anneal::File";
+    let resource = state.resource(state.instance(id).row.resource);
+    let requires = resource.row.requires.iter().take_while(move |_| is_file);
+    requires
+        .filter_map(move |required| state.resource(*required).current)
+        .filter(move |required| &**state.type_name_of(*required) == "Anneal::Directory")
+}
+
+/// Returns the hold of a file that has vanished with a directory whose recreation is held. The create
+/// would fail, and if the directory came back, as a volume does when it is mounted again, the
+/// forgotten file would be in the way of its successor.
+///
+/// The hold is stored with the file, so that only a new read or a request starts the repair.
+pub(crate) fn hold_for_directory(
+    state: &State,
+    id: InstanceId,
+    drift: ReportedDrift,
+) -> Option<Hold> {
+    let is_held = |directory| {
+        let row = &state.instance(directory).row;
+        row.drift == Some(ReportedDrift::Vanished) && row.is_repair_held()
+    };
+    let must_hold = drift == ReportedDrift::Vanished
+        && state.has(Feature::ChosenRecreation)
+        && state.wanted(id)
+        && directories_of(state, id).any(is_held);
+    must_hold.then_some(Hold::Missing)
+}
+
 /// Returns whether too many objects of the instance's provider have gone missing recently.
 fn is_mass_vanish(state: &State, id: InstanceId) -> bool {
     let (stack, provider) = stack_and_provider(state, id);

@@ -8,6 +8,7 @@ use crate::permit::{Permit, is_stateful, live_grant, rule_set};
 use crate::row::{ActionSet, GrantSource};
 use crate::rules::delete::is_retained;
 use crate::rules::hold::hold_reason;
+use crate::rules::repair_limit::directories_of;
 use crate::state::State;
 
 /// Selects the pending updates that count as replacements. Without a plan, only the provider's
@@ -45,6 +46,11 @@ impl StateMachine {
     /// Returns whether the instance exists and needs consent to be deleted or replaced.
     pub fn is_stateful(&self, id: InstanceId) -> bool {
         self.state.instances.contains_key(&id) && is_stateful(&self.state, id)
+    }
+
+    /// Returns whether the instance is a file whose repair waits while its directory is missing.
+    pub fn has_managed_directory(&self, id: InstanceId) -> bool {
+        self.state.instances.contains_key(&id) && directories_of(&self.state, id).next().is_some()
     }
 
     /// Returns whether a plan or an operator has explicitly permitted replacing the instance.

@@ -29,7 +29,7 @@ pub(crate) fn traits(type_name: &str) -> TypeTraits {
     };
     match type_name {
         // A host-bound type, like files and processes.
-        "file" => TypeTraits {
+        "file" | "Anneal::Directory" | "Anneal::File" => TypeTraits {
             host_bound: true,
             id_is_name: true,
             ..plain
@@ -92,8 +92,10 @@ pub(crate) fn traits(type_name: &str) -> TypeTraits {
 pub(crate) const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// All resource types available in scenarios.
-pub(crate) const TYPES: [&str; 12] = [
+pub(crate) const TYPES: [&str; 14] = [
     "Anneal::Command",
+    "Anneal::Directory",
+    "Anneal::File",
     "blind",
     "by_id",
     "external",

@@ -64,6 +64,19 @@ fn counted_family(machine: &StateMachine, instance: InstanceId) -> Option<Text> 
     counts.then(|| family(type_name).into())
 }
 
+/// Returns the type name prefix of the objects to read before the instance is reported missing.
+///
+/// The state machine must learn of a missing directory no later than of the files in it. A batch is
+/// ordered by instance, and a directory is created before its files.
+fn surveyed_family(machine: &StateMachine, instance: InstanceId) -> Option<Text> {
+    let row = machine.instance(instance)?.row;
+    if row.drift != Some(ReportedDrift::Vanished) && machine.has_managed_directory(instance) {
+        let (type_name, _) = machine.definition(row.definition)?;
+        return Some(family(type_name).into());
+    }
+    counted_family(machine, instance)
+}
+
 impl DriftCoordinator {
     /// Queues the drift that `read` found, to be committed to the Raft log.
     ///
@@ -71,7 +84,9 @@ impl DriftCoordinator {
     /// committed together. A check is started if `read` does not belong to one.
     pub(super) fn queue_difference(&mut self, read: &PendingRead, item: ObserveItem) {
         let family = match item.observation {
-            DriftObservation::Vanished => self.replica.read(|it| counted_family(it, item.instance)),
+            DriftObservation::Vanished => {
+                self.replica.read(|it| surveyed_family(it, item.instance))
+            }
             _ => None,
         };
         let id = family.map(|it| read.check.unwrap_or_else(|| self.survey(read.stack, it)));
