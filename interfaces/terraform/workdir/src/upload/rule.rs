@@ -43,8 +43,9 @@ pub(super) fn complete(
         for name in std::mem::take(&mut selection.named_directories) {
             if let Err(reason) = selection.attempt(|it| it.add_tree_in(&name, Scope::Repository)) {
                 // A command that starts above the root module rarely needs everything there. It
-                // could take any other directory for an empty one, or get only a part.
-                if !root.starts_with(&name) {
+                // could take any other directory for an empty one, or get only a part. The files
+                // that functions read are in the upload already.
+                if may_open_any && !root.starts_with(&name) {
                     let name = printable(&Path::new(".").join(&name).to_string_lossy());
                     let summary = format!(
                         "the configuration names {name}, which is over the limit of an upload"

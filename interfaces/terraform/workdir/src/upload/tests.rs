@@ -363,4 +363,10 @@ fn named_directory_past_the_limit_fails_unless_it_contains_the_root() {
     assert!(upload.warnings.contains("the repository is over the limit"));
     let upload = Upload::of(&main("../../site"), "", "site/index huge");
     assert_eq!(upload.names, ["site/index"]);
+
+    let without_program = r#"locals {
+      site  = "${path.module}/../../site"
+      index = file("${local.site}/index")
+    }"#;
+    assert_eq!(Upload::of(without_program, "", files).names, ["site/index"]);
 }
