@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::diagnostics;
 use crate::follow::{CommittedChange, wait_quietly};
 use crate::options::WaitMode;
-use crate::plan::directory::change::Change;
+use crate::plan::directory::change::{Change, LoadOptions};
 use crate::plan::directory::{guard, running};
 use crate::plan::review::{self, Terms};
 use crate::plan::run::Plan;
@@ -49,8 +49,8 @@ pub async fn change_backend(ctx: &Context<'_>, options: &Plan, workspace: &str) 
     let Plan {
         change, terraform, ..
     } = options;
-    let mut change =
-        Change::load_workspace(ctx, Path::new("."), change, terraform, Some(workspace))?;
+    let load = LoadOptions::of_workspace(workspace);
+    let mut change = Change::load_with(ctx, Path::new("."), change, terraform, load)?;
     let location = &change.origin.location;
     let settings = change.request.header.configuration.get_or_insert_default();
     if !location.is_supported() || settings.backend.starts_with("local:") {

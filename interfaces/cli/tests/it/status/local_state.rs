@@ -91,7 +91,17 @@ fn drained_member_is_still_explained_by_the_drain() {
 fn up_and_delete_work_while_the_ui_is_running() {
     let project = Project::local(FILE);
     project.run("up app.yaml", 0);
+    project.write("main.tf", PROVISIONER);
+    project.run("plan . --stack tf --out saved", 0);
     let mut ui = start_ui(&project);
+    for arguments in ["plan . --stack tf", "apply saved --yes"] {
+        let output = project.command(arguments).env("RELEASE", "mine").output();
+        let error = String::from_utf8(output.expect("a process").stderr).expect("UTF-8");
+        assert_says(&error, &["uses RELEASE", "stop that command"], &[]);
+    }
+    project.run("plan . --stack tf", 0);
+    fs::remove_file(project.path("main.tf")).expect("a file");
+
     project.write_template(&FILE.replace("one", "two"));
     assert_says(
         &project.run("up app.yaml", 0),
@@ -104,14 +114,6 @@ fn up_and_delete_work_while_the_ui_is_running() {
     );
     project.run("stack delete app --wait", 0);
     assert!(!project.path("page").exists());
-
-    project.write("main.tf", PROVISIONER);
-    let mut plan = project.command("plan .");
-    let output = plan.env("RELEASE", "mine").output().expect("a process");
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert_says(&error, &["uses RELEASE", "stop that command"], &[]);
-    project.run("plan .", 0);
-    fs::remove_file(project.path("main.tf")).expect("a file");
 
     // Killing `anneal ui` leaves its `shared` file behind. That file allows other commands to run
     // changes on the embedded member. `up` does not share its member, so a concurrent deletion

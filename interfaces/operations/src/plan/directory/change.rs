@@ -80,6 +80,24 @@ pub struct Change {
     pub(crate) conflicts: Vec<Conflict>,
 }
 
+/// Adjusts [`Change::load_with`].
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LoadOptions<'a> {
+    /// Replaces the selected workspace.
+    pub(crate) workspace: Option<&'a str>,
+    /// Whether the plan is saved, so that any member may come to apply it.
+    pub(crate) is_saved: bool,
+}
+
+impl<'a> LoadOptions<'a> {
+    pub(crate) fn of_workspace(workspace: &'a str) -> Self {
+        Self {
+            workspace: Some(workspace),
+            is_saved: false,
+        }
+    }
+}
+
 impl Change {
     /// Loads the Terraform configuration. If no cluster endpoints are set, also selects the local
     /// state in the configuration's directory.
@@ -89,16 +107,18 @@ impl Change {
         args: &ChangeOptions,
         flags: &TerraformOptions,
     ) -> Outcome<Self> {
-        Self::load_workspace(ctx, directory, args, flags, None)
+        Self::load_with(ctx, directory, args, flags, LoadOptions::default())
     }
 
-    /// Like [`Self::load`], but `workspace` replaces the selected workspace.
-    pub(crate) fn load_workspace(
+    pub(crate) fn load_with(
         ctx: &Context<'_>,
         directory: &Path,
         args: &ChangeOptions,
         flags: &TerraformOptions,
-        workspace: Option<&str>,
+        LoadOptions {
+            workspace,
+            is_saved,
+        }: LoadOptions<'_>,
     ) -> Outcome<Self> {
         check_flags(args)?;
         ctx.change_note.set_message(args.message.as_deref());
@@ -115,7 +135,8 @@ impl Change {
         private_files.extend(state_file.map(|path| ctx.absolute(path)).transpose()?);
         let options = RequestOptions {
             is_upload: ctx.has_endpoints(),
-            has_other_member: !ctx.has_endpoints() && ctx.local_state.is_served(directory),
+            has_other_member: !ctx.has_endpoints()
+                && (is_saved || ctx.local_state.is_served(directory)),
             is_destroy: args.destroy,
             targets: &targets,
             replace: &args.replace,

@@ -11,7 +11,7 @@ use super::{Plan, Planned};
 use crate::conflicts;
 use crate::context::Context;
 use crate::diagnostics;
-use crate::plan::directory::change::Change;
+use crate::plan::directory::change::{Change, LoadOptions};
 use crate::plan::directory::generated::GeneratedFile;
 use crate::plan::directory::settings::has_setting;
 use crate::plan::directory::{running, text_of};
@@ -28,7 +28,11 @@ pub(super) async fn plan(ctx: &Context<'_>, directory: &Path, options: &Plan) ->
     let generated = options.generate_config_out.as_deref();
     let generated = generated.map(|path| GeneratedFile::new(ctx, path, directory));
     let generated = generated.transpose()?;
-    let mut change = Change::load(ctx, directory, &options.change, &options.terraform)?;
+    let load = LoadOptions {
+        workspace: None,
+        is_saved: destination.is_some(),
+    };
+    let mut change = Change::load_with(ctx, directory, &options.change, &options.terraform, load)?;
     if let Some(setting) = change.encryption.filter(|_| destination.is_some()) {
         return Err(Failure::with_hint(
             format!("{setting} asks for encryption, but Anneal saves plans in plain text"),

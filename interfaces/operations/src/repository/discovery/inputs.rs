@@ -11,7 +11,7 @@ use anneal_tf_workdir::run::{self, VariableOption};
 use tokio::task::block_in_place;
 
 use crate::context::Context;
-use crate::plan::directory::change::Change;
+use crate::plan::directory::change::{Change, LoadOptions};
 use crate::repository::Root;
 use crate::roots_file::FILE_NAME;
 use crate::select::configuration;
@@ -34,9 +34,8 @@ pub fn inputs(ctx: &Context<'_>, root: &Root) -> Outcome<v1::RootInputs> {
 pub fn load(ctx: &Context<'_>, root: &Root) -> Outcome<Change> {
     within(ctx, root, |ctx| {
         let here = Path::new(".");
-        let workspace = Some(root.id.workspace.as_str());
-        let mut change =
-            Change::load_workspace(ctx, here, &root.change, &root.terraform, workspace)?;
+        let load = LoadOptions::of_workspace(&root.id.workspace);
+        let mut change = Change::load_with(ctx, here, &root.change, &root.terraform, load)?;
         let Some(stack) = &root.stack else {
             return Ok(change);
         };

@@ -29,7 +29,7 @@ use crate::usage::Usage;
 pub struct RequestOptions<'a> {
     /// Whether the files are uploaded, instead of being read in place by a member on this machine.
     pub is_upload: bool,
-    /// Whether another command, which has its own environment, runs the member of the local state.
+    /// Whether another command, which has its own environment, may run the local state's member.
     pub has_other_member: bool,
     pub is_destroy: bool,
     /// The arguments of `-target`.
