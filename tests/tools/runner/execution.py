@@ -17,8 +17,10 @@ from tiers import Group, Tiers
 
 # A test that runs for this long has hung. The slowest tests take a few minutes on a busy machine.
 TIMEOUT_SECONDS = 1800
-# Most unit tests finish within a few of these intervals.
-POLL_SECONDS = 0.005
+# Most unit tests finish within a few of the shortest intervals. Polling long tests that often would
+# take CPU time from them.
+MIN_POLL_SECONDS = 0.005
+MAX_POLL_SECONDS = 0.05
 LOWEST_PRIORITY = ("nice", "-n", "19")
 
 Outcome = Literal["passed", "failed", "skipped"]
@@ -141,7 +143,8 @@ def run(tests: list[Test], tiers: Tiers, tier: str, slots: Slots, logs: Path) ->
     try:
         start_tests(slots.always)
         while running:
-            time.sleep(POLL_SECONDS)
+            newest_age = time.monotonic() - running[-1].started
+            time.sleep(min(max(newest_age / 10, MIN_POLL_SECONDS), MAX_POLL_SECONDS))
             if signals:
                 raise SystemExit(128 + signals[0])
             if cpu.was_idle():
