@@ -40,7 +40,7 @@ const DISCONNECTED: &str = "the worker disconnected before the call was sent";
 /// The latest evidence of whether a worker is alive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Contact {
-    HeardAt(Instant),
+    LastMessage(Instant),
     Pinged,
     Disconnected,
 }
@@ -64,7 +64,7 @@ impl WorkerCalls {
         Self {
             outbound,
             answers_pings: hello.answers_pings,
-            contact: watch::Sender::new(Contact::HeardAt(Instant::now())),
+            contact: watch::Sender::new(Contact::LastMessage(Instant::now())),
             last_id: AtomicU64::new(0),
             pending: Mutex::default(),
         }
@@ -76,7 +76,8 @@ impl WorkerCalls {
 
     /// Records that the worker has sent a message of any kind.
     pub fn on_message(&self) {
-        self.contact.send_replace(Contact::HeardAt(Instant::now()));
+        self.contact
+            .send_replace(Contact::LastMessage(Instant::now()));
     }
 
     /// Declines every call that has not been sent yet. Returns the number of calls that the worker
@@ -93,7 +94,7 @@ impl WorkerCalls {
         if let Ok(permit) = self.outbound.reserve().await {
             let needs_ping = self.contact.send_if_modified(|contact| {
                 let needs_ping = self.answers_pings
-                    && matches!(*contact, Contact::HeardAt(at) if at.elapsed() > MAX_SILENCE);
+                    && matches!(*contact, Contact::LastMessage(at) if at.elapsed() > MAX_SILENCE);
                 if needs_ping {
                     *contact = Contact::Pinged;
                 }
@@ -593,8 +594,8 @@ mod tests {
             ..proto::Hello::default()
         };
         let calls = WorkerCalls::new(outbound, &hello);
-        let heard_at = Instant::now() - 2 * MAX_SILENCE;
-        calls.contact.send_replace(Contact::HeardAt(heard_at));
+        let received = Instant::now() - 2 * MAX_SILENCE;
+        calls.contact.send_replace(Contact::LastMessage(received));
         (calls, sent)
     }
 
