@@ -80,7 +80,7 @@ impl Apply {
     after_help = "Shows the plan and asks for confirmation. Without a terminal and without \
     --yes, the command changes nothing. A template gives the stack name, any edited `delete` \
     commands, and protection: the command fails if an existing resource has `protect: true`. \
-    The deletion uses the applied parameters, and fails if -p or -e differ, unless you name the \
+    The deletion uses the applied parameters, and fails if -p or -e give those of another \
     stack. \
     A directory of .tf files needs the same \
     variables as for `anneal apply`. Invalid arguments exit with code 1."

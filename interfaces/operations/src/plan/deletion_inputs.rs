@@ -1,11 +1,12 @@
-//! Refuses to destroy the stack that a template selects if `-p` or `-e` describe another deployment.
+//! Refuses to destroy the stack that a template selects if `-p` or `-e` describe another stack.
 //!
 //! Parameters do not select a stack. `anneal destroy shop.yaml -e staging.yaml` would otherwise
-//! delete the stack `shop`, even if that stack was applied with `prod.yaml`.
+//! delete the stack `shop`, even if that stack was applied with `prod.yaml`. A value that no stack
+//! was applied with, such as a newer build number, describes no other stack.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_client::{StackName, v1};
+use anneal_client::{Error, StackName, v1};
 use anneal_report::exit::{Failure, Outcome};
 use anneal_report::text::printable;
 use serde_json::Value;
@@ -17,7 +18,8 @@ use crate::options::TemplateInputs;
 use crate::select::configuration::find_stack;
 use crate::submission::TemplateBundle;
 
-/// Fails if `inputs` give a parameter another value than the one with which `stack` was applied.
+/// Fails if `inputs` differ from the values with which `stack` was applied, and equal those of another
+/// stack with the same parameters.
 pub(super) async fn check(
     ctx: &Context<'_>,
     client: &dyn Cluster,
@@ -36,16 +38,32 @@ pub(super) async fn check(
     let Some(parameter) = applied.iter().find(is_contradicted) else {
         return Ok(());
     };
-    Err(Failure::with_hint(
-        format!(
-            "stack {stack} was applied with another value of the parameter {}; nothing was changed",
-            printable(&parameter.name)
-        ),
-        format!(
-            "-p and -e do not select a stack; name the stack that you mean, such as --stack {}",
-            stack.name
-        ),
-    ))
+    let others = client.list_stacks(Some(&stack.namespace), false).await;
+    for other in others.map_err(failure)? {
+        let other = StackName::within(&stack.namespace, other.name);
+        let values = match client.show_stack(&other).await {
+            Err(Error::NotFound(_)) => continue,
+            shown => shown.map_err(failure)?.parameters,
+        };
+        if names(&values) == names(&applied) && !values.iter().any(|it| is_contradicted(&it)) {
+            return Err(Failure::with_hint(
+                format!(
+                    "the parameter {} has the value of stack {other}, not that of stack {stack}; \
+                     nothing was changed",
+                    printable(&parameter.name)
+                ),
+                format!(
+                    "-p and -e do not select a stack; name the stack that you mean, such as --stack {}",
+                    other.name
+                ),
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn names(values: &[v1::ParameterValue]) -> BTreeSet<&str> {
+    values.iter().map(|value| value.name.as_str()).collect()
 }
 
 /// Returns the value with the highest precedence for each parameter that `inputs` set.

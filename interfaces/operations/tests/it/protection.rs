@@ -48,6 +48,7 @@ async fn destroy_warns_about_other_parameters_and_uses_the_applied_ones() {
 }
 
 /// Returns a project whose stack was applied with `env=prod`, `size=2` and a hidden `token`.
+/// Another stack has `env=staging` and `size=3`.
 async fn production() -> Project {
     let staging = ("staging.yaml", "parameters: { env: staging }");
     let prod = ("prod.yaml", "parameters: { env: prod, size: 2.0 }");
@@ -59,7 +60,16 @@ async fn production() -> Project {
         hidden: name == "token",
         given: true,
     });
+    let mut staging = v1::Stack {
+        name: "shop-staging".to_owned(),
+        namespace: "default".to_owned(),
+        parameters: parameters.to_vec(),
+        ..Default::default()
+    };
+    staging.parameters[0].json = "\"staging\"".to_owned();
+    staging.parameters[1].json = "3".to_owned();
     project.cluster.state().stacks[0].parameters = parameters.into();
+    project.cluster.state().stacks.push(staging);
     project
 }
 
@@ -72,16 +82,17 @@ async fn destroy_refuses_the_parameters_of_another_deployment() {
         destroy().with(|it| it.change.inputs.environments.push("staging.yaml".into())),
     ] {
         let project = production().await;
-        assert_fails(project.destroy(arguments).await, "with another value");
+        assert_fails(project.destroy(arguments).await, "shop-staging");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn destroy_accepts_equal_or_hidden_parameters_and_any_for_a_named_stack() {
+async fn destroy_accepts_parameters_that_describe_no_other_stack_and_any_for_a_named_stack() {
     let destroy = || argument("shop.yaml").yes();
     for arguments in [
         destroy().with(|it| it.change.inputs.environments.push("prod.yaml".into())),
         destroy().parameter("env=prod").parameter("token=renewed"),
+        destroy().parameter("size=4"),
         destroy().parameter("env=staging").stack("shop"),
     ] {
         let project = production().await;
